@@ -246,7 +246,12 @@ fn settings() -> Settings {
                 joined(words),
             ));
     let global = matches.and_then(|matches| GlobalArguments::from_arg_matches(&matches));
-    Settings::resolve(&global.unwrap_or_default(), Environment::of_this_process())
+    // As a dry run, it starts no `sops`.
+    let global = GlobalArguments {
+        dry_run: true,
+        ..global.unwrap_or_default()
+    };
+    Settings::resolve(&global, Environment::of_this_process())
 }
 
 /// Returns an output that drops everything. Messages would end up in the user's command line.

@@ -34,19 +34,22 @@ impl CiSession {
                 hint: Some("run it on the machine of an operator, without the variable".to_owned()),
             });
         }
-        let credentials = Credentials::decode(value).map_err(|reason| CliError::Usage {
-            message: format!("invalid value of `{VARIABLE}`: {reason}"),
-            hint: Some("set it to the whole line that `hoist ci create NAME` prints".to_owned()),
-        })?;
+        // `promote` may need two pools.
+        let credentials = value
+            .split(',')
+            .map(Credentials::decode)
+            .collect::<Result<Vec<_>, _>>()
+            .map_err(|reason| CliError::Usage {
+                message: format!("invalid value of `{VARIABLE}`: {reason}"),
+                hint: Some("set it to the whole line that `hoist ci create NAME` prints".to_owned()),
+            })?;
         // That folder is usually in memory.
         let runtime = settings.environment.get("XDG_RUNTIME_DIR").map(PathBuf::from);
         let path = runtime.filter(|path| path.is_dir()).unwrap_or_else(std::env::temp_dir);
         let state = unpack(&credentials, &path).map_err(|source| CliError::FileUnwritable { path, source })?;
-        settings.act_as_pipeline(&credentials.name, &credentials.pool, state.path());
-        Ok(CiSession {
-            name: credentials.name,
-            _state: state,
-        })
+        let (name, pools) = (credentials[0].name.clone(), credentials.into_iter().map(|own| own.pool));
+        settings.act_as_pipeline(&name, pools.collect(), state.path());
+        Ok(CiSession { name, _state: state })
     }
 
     /// Returns a hint for the errors of logins, host keys, unknown hosts and certificates.
@@ -60,7 +63,7 @@ impl CiSession {
     }
 }
 
-fn unpack(credentials: &Credentials, parent: &Path) -> io::Result<TempDir> {
+fn unpack(credentials: &[Credentials], parent: &Path) -> io::Result<TempDir> {
     let private = std::fs::Permissions::from_mode(0o700);
     let state = tempfile::Builder::new()
         .prefix("hoist-")
@@ -77,6 +80,6 @@ fn unpack(credentials: &Credentials, parent: &Path) -> io::Result<TempDir> {
         .stderr(Stdio::null())
         .spawn()?;
     std::mem::forget(cleaner);
-    credentials.activate(state.path())?;
+    Credentials::activate_all(credentials, state.path())?;
     Ok(state)
 }

@@ -9,13 +9,18 @@
 //!
 //! This module does not read Compose files.
 
+mod environments;
+
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use super::error::CliError;
+use super::fetch::EnvFiles;
 use super::settings::Settings;
-use hoist_compose::dotenv::Variables;
-use hoist_compose::{Diagnostic, limits};
+use hoist_compose::Diagnostic;
+use hoist_compose::dotenv::{self, Variables};
+use hoist_compose::model::Encrypted;
+use hoist_compose::overlay::Overlay;
 
 /// The names of Compose files, in Docker Compose's order of preference.
 const NAMES: [&str; 4] = [
@@ -48,6 +53,9 @@ pub struct ProjectFiles {
     pub warnings: Vec<String>,
     /// Warnings about values of the environment files.
     pub unset_variables: Vec<Diagnostic>,
+    /// What `--env` has added.
+    pub overlay: Option<Overlay>,
+    pub originals: environments::Originals,
 }
 
 /// Finds the files and all settings that belong to them.
@@ -56,36 +64,52 @@ pub struct ProjectFiles {
 ///
 /// There is no Compose file, an environment file is unreadable or malformed, or a variable has an
 /// invalid value.
-pub fn find(settings: &Settings) -> Result<ProjectFiles, CliError> {
-    let mut search = Search::new(settings);
-    search.variables.clone_from(&search.shell);
-    let here = settings.environment.directory.display().to_string();
-    search.variables.entry("PWD".to_owned()).or_insert(here);
-
-    search.read_env_files()?;
-    if search.files.is_empty() {
-        search.find_files()?;
-    }
-    search.read_env_files()?;
-    if search.files.is_empty() {
-        return Err(CliError::NoFile {
-            directory: search.directory(),
+pub fn find(settings: &Settings, reader: &EnvFiles) -> Result<ProjectFiles, CliError> {
+    let mut found = Search::new(settings, settings.env.as_deref(), reader).run()?;
+    if let Some(name) = &settings.env {
+        found.originals.check(name)?;
+        let (base, overlays) = (
+            Search::new(settings, None, reader).run()?,
+            found.originals.overlays(name),
+        );
+        found
+            .files
+            .retain(|file| !overlays.contains(&settings.environment.directory.join(file)));
+        found.overlay = Some(Overlay {
+            name: name.clone(),
+            base_files: found.files.len(),
+            base_name: base.name,
+            base_variables: base.variables,
         });
+        found.files.extend(overlays);
     }
-    Ok(ProjectFiles {
-        profiles: search.profiles(),
-        name: search.name(),
-        directory: search.directory(),
-        files: search.files,
-        variables: search.variables,
-        warnings: search.warnings,
-        unset_variables: search.unset_variables,
-    })
+    reader.redact(&mut found.unset_variables);
+    Ok(found)
+}
+
+/// Returns the variables for interpolation. Decrypts them only if one of `wanted` may be encrypted.
+pub fn variables<'a>(
+    settings: &Settings,
+    wanted: impl IntoIterator<Item = &'a String>,
+) -> Result<BTreeMap<String, String>, CliError> {
+    let sealed = find(settings, &EnvFiles::default())?.variables;
+    let is_sealed = |name: &str| {
+        sealed
+            .get(name)
+            .is_some_and(|value| value.contains(Encrypted::PLACEHOLDER))
+    };
+    match wanted
+        .into_iter()
+        .any(|name| !name.contains('=') && (is_sealed(name) || is_sealed(Encrypted::ALL)))
+    {
+        true => Ok(find(settings, &EnvFiles::decrypting(&settings.environment))?.variables),
+        false => Ok(sealed),
+    }
 }
 
 /// Returns the variables of the process, and the `COMPOSE_…` variables of the environment files.
 pub fn own_variables(settings: &Settings) -> BTreeMap<String, String> {
-    Search::new(settings).shell
+    Search::new(settings, settings.env.as_deref(), &EnvFiles::default()).shell
 }
 
 /// Returns whether a file's name means standard input.
@@ -93,13 +117,11 @@ pub fn is_stdin(file: &Path) -> bool {
     file.as_os_str() == "-"
 }
 
-/// Reads a file for the loader.
-pub(crate) fn read_bytes(path: &Path) -> std::io::Result<Vec<u8>> {
-    limits::read(std::fs::File::open(path)?)
-}
-
 struct Search<'s> {
     settings: &'s Settings,
+    /// The value of `--env`.
+    env: Option<&'s str>,
+    reader: &'s EnvFiles,
     /// The variables of the process, and the `COMPOSE_…` variables from `.env`.
     shell: BTreeMap<String, String>,
     files: Vec<PathBuf>,
@@ -110,9 +132,11 @@ struct Search<'s> {
 }
 
 impl<'s> Search<'s> {
-    fn new(settings: &'s Settings) -> Self {
+    fn new(settings: &'s Settings, env: Option<&'s str>, reader: &'s EnvFiles) -> Self {
         let mut search = Search {
             settings,
+            env,
+            reader,
             shell: settings.environment.variables.clone(),
             files: settings.files.clone(),
             env_files: Vec::new(),
@@ -122,6 +146,44 @@ impl<'s> Search<'s> {
         };
         search.settings_from_env_file();
         search
+    }
+
+    fn run(mut self) -> Result<ProjectFiles, CliError> {
+        self.variables.clone_from(&self.shell);
+        let here = self.here().display().to_string();
+        self.variables.entry("PWD".to_owned()).or_insert(here);
+
+        self.read_env_files(self.reader)?;
+        if self.files.is_empty() {
+            self.find_files()?;
+        }
+        self.read_env_files(self.reader)?;
+        if self.files.is_empty() {
+            return Err(CliError::NoFile {
+                directory: self.directory(),
+            });
+        }
+        let absolute = |files: &[PathBuf]| {
+            files
+                .iter()
+                .filter(|file| !is_stdin(file))
+                .map(|file| self.absolute(file))
+                .collect()
+        };
+        Ok(ProjectFiles {
+            originals: environments::Originals {
+                compose_files: absolute(&self.files),
+                env_files: absolute(&self.env_files),
+            },
+            overlay: None,
+            profiles: self.profiles(),
+            name: self.name(),
+            directory: self.directory(),
+            files: self.files,
+            variables: self.variables,
+            warnings: self.warnings,
+            unset_variables: self.unset_variables,
+        })
     }
 
     fn here(&self) -> &Path {
@@ -148,7 +210,7 @@ impl<'s> Search<'s> {
     /// these files are reported later.
     fn settings_from_env_file(&mut self) {
         self.variables.clone_from(&self.shell);
-        let _found_later = self.read_env_files();
+        let _found_later = self.read_env_files(&EnvFiles::default());
         for (name, value) in std::mem::take(&mut self.variables) {
             if name.starts_with("COMPOSE_") {
                 self.shell.entry(name).or_insert(value);
@@ -160,26 +222,43 @@ impl<'s> Search<'s> {
 
     /// Adds the variables of the environment files that are known so far. Existing variables take
     /// precedence.
-    fn read_env_files(&mut self) -> Result<(), CliError> {
-        if !self.settings.env_files.is_empty() {
+    fn read_env_files(&mut self, reader: &EnvFiles) -> Result<(), CliError> {
+        let are_named = !self.settings.env_files.is_empty();
+        if are_named {
             self.env_files.clone_from(&self.settings.env_files);
         } else if !super::options::global::flag(&self.shell, "COMPOSE_DISABLE_ENV_FILE")? {
-            let default = self.directory().join(".env");
-            if default.is_file() {
-                self.env_files = vec![default];
-            }
+            self.env_files = vec![self.directory().join(".env")];
         }
-        let mut read = Variables::new();
-        for file in &self.env_files {
-            let bytes = read_bytes(&self.here().join(file)).map_err(|source| CliError::FileUnreadable {
+        let with_text = |file: PathBuf| {
+            let path = self.here().join(&file);
+            let bytes = reader.read(&path);
+            reader.check().and_then(|()| reader.check_settings(&path))?;
+            let bytes = bytes.map_err(|source| CliError::FileUnreadable {
                 path: file.clone(),
                 source,
             })?;
-            let text = String::from_utf8_lossy(&bytes);
-            let known = |name: &str| self.variables.get(name).cloned();
-            let unset =
-                hoist_compose::dotenv::parse_with_warnings(&file.display().to_string(), &text, &known, &mut read)
-                    .map_err(|found| CliError::Compose(vec![*found]))?;
+            Ok::<_, CliError>((file, String::from_utf8_lossy(&bytes).into_owned()))
+        };
+        let existing = self
+            .env_files
+            .iter()
+            .filter(|file| are_named || file.exists() && !file.is_dir());
+        let base = existing.cloned().map(with_text).collect::<Result<Vec<_>, _>>()?;
+        let own = self
+            .env_files
+            .iter()
+            .filter_map(|file| environments::sibling(&self.absolute(file), self.env?));
+        let own = own.map(with_text).collect::<Result<Vec<_>, _>>()?;
+        let joined = |all: &[(PathBuf, String)]| String::from_iter(all.iter().flat_map(|(_, text)| [text, "\n"]));
+        let outside = |name: &str| self.variables.get(name).cloned();
+        let newer = (!own.is_empty()).then(|| dotenv::overrides(&joined(&base), &joined(&own), &outside));
+        let mut read = Variables::new();
+        for (index, (file, text)) in base.iter().chain(&own).enumerate() {
+            let known = |name: &str| {
+                outside(name).or_else(|| newer.as_ref().filter(|_| index < base.len())?.get(name).cloned())
+            };
+            let unset = dotenv::parse_with_warnings(&file.display().to_string(), text, &known, &mut read)
+                .map_err(|found| CliError::Compose(vec![*found]))?;
             for found in unset {
                 // A file is read again once the folder of the project is known.
                 if self.unset_variables.iter().all(|known| known.message != found.message) {
@@ -216,7 +295,9 @@ impl<'s> Search<'s> {
                 continue;
             }
             self.choose(&found, "Compose files");
-            self.choose(&existing(OVERRIDES), "override files");
+            if self.settings.env.is_none() {
+                self.choose(&existing(OVERRIDES), "override files");
+            }
             return Ok(());
         }
         Err(CliError::NoFile { directory: from })

@@ -40,6 +40,9 @@ pub enum CliError {
         #[source]
         source: std::io::Error,
     },
+    /// A command or `sops` does not provide a value.
+    #[error("{message}")]
+    Secret { message: String, hint: &'static str },
     /// The Compose loader found errors.
     #[error("the Compose file is not valid")]
     Compose(Vec<Diagnostic>),
@@ -76,7 +79,10 @@ impl CliError {
     pub fn exit_code(&self) -> u8 {
         match self {
             CliError::Usage { .. } => 2,
-            CliError::NoFile { .. } | CliError::FileUnreadable { .. } | CliError::FileUnwritable { .. } => 9,
+            CliError::NoFile { .. }
+            | CliError::FileUnreadable { .. }
+            | CliError::FileUnwritable { .. }
+            | CliError::Secret { .. } => 9,
             CliError::Compose(found) => {
                 if found.iter().any(|finding| finding.syntax) {
                     10
@@ -107,6 +113,7 @@ impl CliError {
                 | DeployError::Plan(_)
                 | DeployError::EngineRefused { .. }
                 | DeployError::NewerFormat { .. }
+                | DeployError::Environment { .. }
                 | DeployError::Upgrade(_)
                 | DeployError::NotUpgraded { .. } => 12,
                 DeployError::UpgradeStopped { .. } => 40,
@@ -187,6 +194,7 @@ impl CliError {
             CliError::DrillFailed { .. } => {
                 "keep data in named volumes, and give services the restart policy `always`".into()
             }
+            CliError::Secret { hint, .. } => (*hint).into(),
             CliError::Usage { hint, .. } => return hint.clone(),
             CliError::Engine(error) => return error.hint(),
             CliError::Bootstrap(error) => return error.hint(),
@@ -258,6 +266,7 @@ fn hint_of(error: &DeployError) -> Option<String> {
         DeployError::NoSuchBuilder { .. } => {
             "use `local`, the name of the pool, or a name from `hoist hosts ls` or `docker context ls`".into()
         }
+        DeployError::Environment { hint, .. } => hint.clone(),
         DeployError::Image { hint, .. } => (*hint).into(),
         DeployError::NewerFormat { .. } => "install the version of Hoist that the other operators use".into(),
         DeployError::OtherProjectLocked { project } => {

@@ -22,8 +22,16 @@ const GROUPS: [(&str, &str, &str); 7] = [
         "status ps logs ui",
         "jobs doctor monitor stats top events port images ls wait",
     ),
-    ("Work in containers", "exec run", "cp attach debug export commit"),
-    ("Upgrade", "upgrade rollback", "confirm cancel resume history diff"),
+    (
+        "Work in containers",
+        "exec run",
+        "cp forward attach debug export commit",
+    ),
+    (
+        "Upgrade",
+        "upgrade rollback",
+        "promote confirm cancel resume history diff",
+    ),
     ("Hosts", "hosts", "volumes image rebalance context"),
     (
         "Protect",
@@ -40,18 +48,21 @@ const SCOPES: [(&str, &str); 7] = [
     (
         "dry_run",
         "up,down,create,scale,start,stop,restart,kill,pause,unpause,rm,build,pull,push,watch,exec,run,cp,debug,export,\
-         commit,upgrade,rollback,rebalance,drill,history prune,volumes move,image prune,image push,image rm,\
+         commit,promote,upgrade,rollback,rebalance,drill,history prune,volumes move,image prune,image push,image rm,\
          image to-glance",
     ),
     (
         "parallel",
         "up,down,create,scale,start,stop,restart,build,pull,push,upgrade,rollback,restore",
     ),
-    ("no_relay", "up,create,scale,watch,upgrade,rollback,restore,image push"),
+    (
+        "no_relay",
+        "up,create,scale,watch,promote,upgrade,rollback,restore,image push",
+    ),
     ("adopt", "up,restore,hosts up,hosts trust,pki rotate,pki migrate"),
     (
         "accept_new_host_keys ssh_timeout",
-        "up,plan,restore,recover,doctor,hosts up,hosts ssh,hosts trust,hosts patch",
+        "up,plan,promote,restore,recover,doctor,hosts up,hosts ssh,hosts trust,hosts patch",
     ),
 ];
 

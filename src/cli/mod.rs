@@ -11,6 +11,7 @@ mod credentials;
 pub(crate) mod discovery;
 pub(crate) mod dry_run;
 pub mod error;
+pub(crate) mod fetch;
 pub(crate) mod foreground;
 pub(crate) mod help;
 pub(crate) mod in_service;
@@ -84,6 +85,7 @@ Examples:
   hoist plan                        show what `up` would change
   hoist up                          prepare hosts, and start the services
   hoist -f shop.yaml -p test up     use another file and project name
+  hoist --env staging up            deploy with compose.staging.yaml as a second project
   hoist status                      show problems, services and hosts
   hoist exec web sh                 open a shell in a replica on any host
   hoist down                        remove services, keep data and hosts

@@ -1,20 +1,40 @@
 //! Reads and loads the project of a command.
 
-use std::collections::BTreeMap;
-use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
-use std::sync::{Arc, Once};
+mod texts;
 
-use super::discovery::{self, ProjectFiles, is_stdin, read_bytes};
+use std::path::PathBuf;
+use std::sync::Arc;
+
+pub use texts::ProjectTexts;
+pub(crate) use texts::read;
+
+use super::discovery::{self, is_stdin};
 use super::error::CliError;
+use super::fetch::{self, EnvFiles, read_bytes};
 use super::settings::Settings;
 use crate::ui::diagnostics;
 use crate::ui::output::Output;
-use hoist_compose::load::LoadedModel;
-use hoist_compose::model::DockerApi;
-use hoist_compose::{Diagnostic, LoadRequest, Loaded, Project, Stages};
+use hoist_base::difference::confidential::SecretValues;
+use hoist_compose::model::Encrypted;
+use hoist_compose::{LoadRequest, Loaded, Project, Stages};
 use hoist_deploy::commands::selection::Selection;
+use hoist_deploy::event::Dialogue;
+use hoist_deploy::state::contents::is_withheld;
 use hoist_deploy::state::known_projects::{self, KnownProject};
+
+/// What a command takes from `sops` and from the commands of secrets. Each includes the one before.
+#[derive(Clone, Copy, PartialEq, PartialOrd)]
+enum Needs {
+    /// No program may run.
+    Nothing,
+    /// Variables, only if the project does not load or cannot be found without them.
+    Place,
+    /// Variables, also if they are in the names of images.
+    Images,
+    /// All variables, and the secrets of builds.
+    Builds,
+    Everything,
+}
 
 /// Loads the project and shows its warnings.
 ///
@@ -22,7 +42,7 @@ use hoist_deploy::state::known_projects::{self, KnownProject};
 ///
 /// There is no Compose file, a file is unreadable, or the loader finds errors.
 pub fn load(settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
-    let loaded = load_all(&[], Stages::default(), settings, output)?;
+    let loaded = load_all(&[], Stages::default(), Needs::Place, settings, output)?;
     diagnostics::report(output, &loaded.warnings);
     Ok(Arc::new(loaded.project))
 }
@@ -30,12 +50,26 @@ pub fn load(settings: &Settings, output: &Output) -> Result<Arc<Project>, CliErr
 /// Loads the whole project, with the profiles of these services, for a command that creates no
 /// replicas.
 pub fn load_with(services: &[String], settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
+    without_replicas(services, Needs::Place, settings, output)
+}
+
+/// Like [`load_with`], for a command that needs the names of images.
+pub fn load_with_images(services: &[String], settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
+    without_replicas(services, Needs::Images, settings, output)
+}
+
+fn without_replicas(
+    services: &[String],
+    needs: Needs,
+    settings: &Settings,
+    output: &Output,
+) -> Result<Arc<Project>, CliError> {
     let stages = Stages {
         env_files_required: false,
         container_names: false,
         ..Stages::default()
     };
-    let loaded = load_all(services, stages, settings, output)?;
+    let loaded = load_all(services, stages, needs, settings, output)?;
     diagnostics::report(output, &loaded.warnings);
     Ok(Arc::new(loaded.project))
 }
@@ -59,12 +93,52 @@ pub fn load_to_deploy_with(
     settings: &Settings,
     output: &Output,
 ) -> Result<Arc<Project>, CliError> {
-    let loaded = load_all(services, Stages::default(), settings, output)?;
+    checked(services, Needs::Everything, settings, output)
+}
+
+/// Like [`load_to_deploy_with`], without the secrets that only replicas get.
+pub fn load_to_build(services: &[String], settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
+    checked(services, Needs::Builds, settings, output)
+}
+
+/// Like [`load_or_recall`]. One engine does not store secrets, so those of the present file are fetched.
+pub fn load_to_roll_back(settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
+    let project = load_or_recall(settings, output)?;
+    let mut objects = project.secrets.values().chain(project.configs.values());
+    match project.hosts.is_empty() && objects.any(|own| is_withheld(&own.source)) {
+        true => without_replicas(&[], Needs::Everything, settings, output),
+        false => Ok(project),
+    }
+}
+
+fn checked(services: &[String], needs: Needs, settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
+    let loaded = load_all(services, Stages::default(), needs, settings, output)?;
     diagnostics::report(output, &loaded.warnings);
+    check_no_environment(&loaded.project, settings, output)?;
     if !loaded.refused.is_empty() {
         return Err(CliError::Compose(loaded.refused));
     }
     Ok(Arc::new(loaded.project))
+}
+
+/// `-p shop-staging` would give that environment the files of production, and a new pool.
+fn check_no_environment(project: &Project, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let is_named_like_one = project
+        .environment
+        .known
+        .iter()
+        .any(|name| project.name.ends_with(&format!("-{name}")));
+    if project.environment.name.is_none()
+        && is_named_like_one
+        && let Some(known) = known_projects::recall(&settings.state, &project.name)
+        && let Some(name) = &recalled(&project.name, known, settings, output)?.environment.name
+    {
+        return Err(CliError::Usage {
+            message: format!("project `{}` is an environment", project.name),
+            hint: Some(format!("use `--env {name}` in place of its name")),
+        });
+    }
+    Ok(())
 }
 
 /// Returns the project of a command that works on running services. Such a command needs only the
@@ -77,7 +151,8 @@ pub fn load_to_deploy_with(
 ///
 /// As for [`load`].
 pub fn load_or_recall(settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
-    let given = settings.project_name.as_deref().filter(|_| settings.files.is_empty());
+    let given = settings.project_name.as_deref().map(|name| settings.with_env(name));
+    let given = given.as_deref().filter(|_| settings.files.is_empty());
     let known = given.and_then(|name| Some((name, known_projects::recall(&settings.state, name)?)));
     match known {
         Some((name, known)) => recalled(name, known, settings, output),
@@ -124,13 +199,17 @@ pub fn load_running(
     settings: &Settings,
     output: &Output,
 ) -> Result<(Arc<Project>, bool), CliError> {
-    let given = settings.project_name.as_deref();
-    let Some(name) = given.filter(|name| !name.is_empty() && settings.files.is_empty()) else {
+    let given = settings
+        .project_name
+        .as_deref()
+        .filter(|name| !name.is_empty() && settings.files.is_empty());
+    let Some(name) = &given.map(|name| settings.with_env(name)) else {
         let loaded = load_with(services, settings, output);
         if let Err(CliError::NoFile { .. }) = loaded
             && let Some(name) = discovery::own_variables(settings).get("COMPOSE_PROJECT_NAME")
             && !name.is_empty()
         {
+            let name = &settings.with_env(name);
             return Ok(match known_projects::recall(&settings.state, name) {
                 Some(known) => (recalled(name, known, settings, output)?, true),
                 None => (project_on_current_engine(name, settings, output)?, true),
@@ -142,6 +221,8 @@ pub fn load_running(
     let known = known.map(|known| recalled(name, known, settings, output)).transpose()?;
     let project = match (load_with(services, settings, output), known) {
         (Ok(found), Some(known)) if found.hosts.is_empty() && !known.hosts.is_empty() => known,
+        // Without `--env`, the files would give it another pool.
+        (_, Some(known)) if known.environment.name.is_some() && settings.env.is_none() => known,
         (Err(_), Some(known)) => known,
         (Err(CliError::NoFile { .. }), None) => project_on_current_engine(name, settings, output)?,
         (outcome, _) => outcome?,
@@ -175,18 +256,70 @@ pub(crate) fn recalled(
         read: &read_bytes,
     };
     let loaded = hoist_compose::load(&request).map_err(CliError::Compose)?;
-    announce(&loaded.project, output);
+    texts::announce(&loaded.project, output);
     Ok(Arc::new(loaded.project))
 }
 
-fn load_all(services: &[String], stages: Stages, settings: &Settings, output: &Output) -> Result<Loaded, CliError> {
+fn load_all(
+    services: &[String],
+    stages: Stages,
+    needs: Needs,
+    settings: &Settings,
+    output: &Output,
+) -> Result<Loaded, CliError> {
     let stages = Stages {
         unused_left_out: !settings.all_resources,
         unnamed_left_out: false,
         all_attributes_listed: false,
         ..stages
     };
-    let mut loaded = ProjectTexts::read(settings, output)?.load(services, stages)?;
+    // A dry run without a terminal may be that of a pull request, whose files anybody can write.
+    let needs = if settings.dry_run && !output.can_ask() {
+        Needs::Nothing
+    } else {
+        needs
+    };
+    let decrypting = || EnvFiles::decrypting(&settings.environment);
+    let reader = if needs >= Needs::Builds {
+        decrypting()
+    } else {
+        EnvFiles::default()
+    };
+    let texts = ProjectTexts::read(reader, settings, output)?;
+    let loaded = texts.load(services, stages);
+    let lacks_values = match &loaded {
+        Ok(loaded) => has_sealed_names(&loaded.project, needs),
+        Err(CliError::Compose(errors)) => errors.iter().any(|own| texts.is_about_sealed(own)),
+        Err(_) => false,
+    };
+    let mut loaded = match (lacks_values, needs) {
+        (true, Needs::Place | Needs::Images) => {
+            ProjectTexts::read(decrypting(), settings, output)?.load(services, stages)?
+        }
+        (true, Needs::Nothing) if loaded.is_ok() => {
+            let message =
+                "the hosts or names of the project are encrypted, and a plan without a terminal decrypts nothing";
+            return Err(CliError::Secret {
+                message: message.to_owned(),
+                hint: EnvFiles::KEEP_PLAIN,
+            });
+        }
+        _ => loaded?,
+    };
+    if needs != Needs::Place {
+        loaded.project.environment.known = texts.environments();
+    }
+    if needs == Needs::Nothing {
+        loaded.project.encrypted.assumed = Some([].into());
+    } else if needs >= Needs::Builds && loaded.refused.is_empty() {
+        let values = fetch::secrets(&mut loaded.project, needs == Needs::Everything, &settings.environment)?;
+        let parts = SecretValues::of(&values).into_parts();
+        output.hide(
+            parts
+                .iter()
+                .filter(|part| texts.is_private(part) && !loaded.project.name.contains(*part)),
+        );
+    }
     // Labels name the files for commands that run in other folders.
     for file in loaded.project.files.iter_mut().filter(|file| !is_stdin(file)) {
         let absolute = settings.environment.directory.join(&*file);
@@ -195,128 +328,21 @@ fn load_all(services: &[String], stages: Stages, settings: &Settings, output: &O
     Ok(loaded)
 }
 
-/// The texts of a project's files, with the settings that belong to them.
-pub struct ProjectTexts {
-    found: ProjectFiles,
-    texts: Vec<(PathBuf, String)>,
-    strict: bool,
-    pipeline_pool: Option<String>,
-    output: Output,
-}
-
-impl ProjectTexts {
-    /// Finds and reads the files, and shows warnings about their choice.
-    ///
-    /// # Errors
-    ///
-    /// There is no Compose file, or a file is unreadable or not text.
-    pub fn read(settings: &Settings, output: &Output) -> Result<Self, CliError> {
-        let found = discovery::find(settings)?;
-        found.warnings.iter().for_each(|warning| output.warning(warning, None));
-        let here = &settings.environment.directory;
-        let texts = found
-            .files
-            .iter()
-            .map(|file| read(here, file))
-            .collect::<Result<_, _>>()?;
-        let strict = settings.strict;
-        Ok(ProjectTexts {
-            found,
-            texts,
-            strict,
-            pipeline_pool: settings.pipeline_pool.clone(),
-            output: output.clone(),
-        })
-    }
-
-    /// Adds a text that overrides the files. Messages call it `name`.
-    pub fn add(&mut self, name: &str, text: String) {
-        self.texts.push((name.into(), text));
-    }
-
-    /// Returns the variables for interpolation.
-    pub fn variables(&self) -> &BTreeMap<String, String> {
-        &self.found.variables
-    }
-
-    /// Loads the project with these services, or with all if the list is empty.
-    ///
-    /// # Errors
-    ///
-    /// The loader finds errors; with `--strict`, also its warnings.
-    pub fn load(&self, services: &[String], stages: Stages) -> Result<Loaded, CliError> {
-        let mut loaded = hoist_compose::load(&self.request(services, stages)).map_err(CliError::Compose)?;
-        loaded.warnings.splice(..0, self.found.unset_variables.iter().cloned());
-        announce(&loaded.project, &self.output);
-        let (pool, has_hosts) = (&loaded.project.pool.name, !loaded.project.hosts.is_empty());
-        // The CA key of a new pool would be deleted with the state directory of the pipeline.
-        if let Some(own) = self.pipeline_pool.as_ref().filter(|own| has_hosts && *own != pool) {
-            return Err(CliError::Usage {
-                message: format!("`HOIST_CREDENTIALS` is for pool `{own}`, but the project uses pool `{pool}`"),
-                hint: Some(format!(
-                    "if only the folder has another name, add `name: {own}` to the Compose file"
-                )),
-            });
-        }
-        let notices = if self.strict { loaded.notices() } else { Vec::new() };
-        if notices.is_empty() {
-            return Ok(loaded);
-        }
-        Err(CliError::Compose(
-            notices.into_iter().map(Diagnostic::as_error).collect(),
-        ))
-    }
-
-    /// Loads the merged files as data, without interpolation.
-    ///
-    /// # Errors
-    ///
-    /// The loader finds errors.
-    pub fn load_model(&self, stages: Stages) -> Result<LoadedModel, CliError> {
-        hoist_compose::load::load_model(&self.request(&[], stages)).map_err(CliError::Compose)
-    }
-
-    fn request(&self, services: &[String], stages: Stages) -> LoadRequest<'_> {
-        LoadRequest {
-            files: self.texts.clone(),
-            directory: self.found.directory.clone(),
-            name: self.found.name.clone(),
-            environment: self.found.variables.clone(),
-            profiles: self.found.profiles.clone(),
-            services: services.to_vec(),
-            stages,
-            read: &read_bytes,
-        }
-    }
-}
-
-/// Adds the project's name to the following lines of the log, and warns about an open Docker API.
-fn announce(project: &Project, output: &Output) {
-    // Some commands load the project twice.
-    static WARNED: Once = Once::new();
-    let docker = &project.pool.docker;
-    if docker.api == DockerApi::InsecureTcp && !project.hosts.is_empty() {
-        let message = format!(
-            "`docker.api` is `insecure-tcp`: anyone who can reach port {} of a host has root access to it",
-            docker.port
-        );
-        WARNED.call_once(|| output.warning(&message, Some("set `x-pool.docker.api` to `tls` or `ssh`")));
-    }
-    tracing::Span::current().record("project", tracing::field::display(&project.name));
-}
-
-/// Reads a file as text. `-` is the standard input.
-pub(crate) fn read(here: &Path, file: &Path) -> Result<(PathBuf, String), CliError> {
-    let fail = |source| CliError::FileUnreadable {
-        path: file.to_owned(),
-        source,
-    };
-    let bytes = if is_stdin(file) {
-        hoist_compose::limits::read(std::io::stdin()).map_err(fail)?
-    } else {
-        read_bytes(&here.join(file)).map_err(fail)?
-    };
-    let text = hoist_compose::source::text_of(bytes)
-        .map_err(|found| fail(std::io::Error::new(ErrorKind::InvalidData, found)))?;
-    Ok((file.to_owned(), text))
+/// Returns whether a command would act on hosts or objects whose names are only placeholders.
+fn has_sealed_names(project: &Project, needs: Needs) -> bool {
+    let images = project
+        .services
+        .values()
+        .filter_map(|own| own.image.as_ref())
+        .filter(|_| needs == Needs::Images);
+    let names = project
+        .volumes
+        .values()
+        .map(|own| &own.name)
+        .chain(project.networks.values().map(|own| &own.name));
+    !project.encrypted.sealed_files.is_empty()
+        && names
+            .chain(images)
+            .chain([&project.hosts_part])
+            .any(|text| text.contains(Encrypted::PLACEHOLDER))
 }

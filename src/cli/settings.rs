@@ -71,6 +71,8 @@ pub struct Settings {
     pub files: Vec<PathBuf>,
     /// The value of `-p`.
     pub project_name: Option<String>,
+    /// The value of `--env`, otherwise of `HOIST_ENV`.
+    pub env: Option<String>,
     pub project_directory: Option<PathBuf>,
     /// The value of `--env-file`, otherwise of `COMPOSE_ENV_FILES`.
     pub env_files: Vec<PathBuf>,
@@ -93,8 +95,8 @@ pub struct Settings {
     /// Folder for the sockets of connections. Its path must be short, because the length of socket
     /// paths is limited.
     pub runtime: PathBuf,
-    /// The only pool that a CI pipeline has keys for.
-    pub(crate) pipeline_pool: Option<String>,
+    /// The only pools that a CI pipeline has keys for.
+    pub(crate) pipeline_pools: Vec<String>,
     /// The user's login name, and the machine's host name.
     user: String,
     machine: String,
@@ -137,6 +139,9 @@ impl Settings {
         Settings {
             files: arguments.files.clone(),
             project_name: arguments.project_name.clone(),
+            env: (arguments.env.as_deref().or(environment.get("HOIST_ENV")))
+                .filter(|name| !name.is_empty())
+                .map(str::to_owned),
             project_directory: arguments
                 .project_directory
                 .clone()
@@ -156,7 +161,7 @@ impl Settings {
             progress: arguments.progress.unwrap_or_default(),
             runtime: runtime.unwrap_or_else(|| state.join("run")),
             state,
-            pipeline_pool: None,
+            pipeline_pools: Vec::new(),
             user: user(&environment),
             machine: machine(&environment),
             ansi: arguments.ansi.unwrap_or_default(),
@@ -172,16 +177,24 @@ impl Settings {
     }
 
     /// Replaces the user and the folders of this machine by those of a CI pipeline.
-    pub(super) fn act_as_pipeline(&mut self, name: &str, pool: &str, state: &Path) {
+    pub(super) fn act_as_pipeline(&mut self, name: &str, pools: Vec<String>, state: &Path) {
         (self.user, self.machine) = (name.to_owned(), Enrolment::PIPELINE.to_owned());
         (self.state, self.runtime) = (state.to_owned(), state.join("run"));
-        self.pipeline_pool = Some(pool.to_owned());
+        self.pipeline_pools = pools;
+    }
+
+    /// Returns the name that a project has in the environment.
+    pub(super) fn with_env(&self, project: &str) -> String {
+        self.env
+            .as_ref()
+            .map_or(project.to_owned(), |env| format!("{project}-{env}"))
     }
 
     /// Returns `hoist` with the options that select this project.
     pub(crate) fn command_start(&self) -> String {
         let shown = |path: &PathBuf| path.display().to_string();
-        let options: [(&str, Vec<String>); 5] = [
+        let options: [(&str, Vec<String>); 6] = [
+            ("--env", self.env.iter().cloned().collect()),
             ("-f", self.files.iter().map(shown).collect()),
             ("-p", self.project_name.iter().cloned().collect()),
             (
@@ -205,7 +218,7 @@ impl Settings {
 
     /// Returns the output of the command.
     pub fn output(&self) -> Output {
-        Output::standard(self.ansi, self.progress == ProgressMode::Quiet)
+        Output::standard(self.ansi, self.progress == ProgressMode::Quiet).naming(self.env.as_deref())
     }
 
     /// Returns the progress display for a command that changes something.

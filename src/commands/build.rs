@@ -79,9 +79,9 @@ fn parse_ssh(text: &str) -> std::io::Result<(String, Option<PathBuf>)> {
 
 /// Loads the project and builds its images.
 pub async fn build(arguments: BuildArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load_to_deploy_with(&arguments.services, settings, output)?;
+    let project = project::load_to_build(&arguments.services, settings, output)?;
     let mut project = arguments.builder.apply(project);
-    let variables = discovery::find(settings)?.variables;
+    let variables = discovery::variables(settings, &arguments.build_arg)?;
     let all = Arc::make_mut(&mut project).services.values_mut();
     for build in all.filter_map(|service| service.build.as_mut()) {
         build.no_cache |= arguments.no_cache;

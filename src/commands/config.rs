@@ -98,7 +98,7 @@ pub struct ConfigArguments {
 /// Loads the project and prints it, or the requested part.
 pub async fn config(arguments: ConfigArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let mut command = ConfigRun {
-        files: ProjectTexts::read(settings, output)?,
+        files: ProjectTexts::read(Default::default(), settings, output)?,
         arguments: &arguments,
         all_resources: settings.all_resources,
         output,

@@ -127,7 +127,7 @@ pub async fn hosts(arguments: HostsArguments, settings: &Settings, output: &Outp
             let (program, words) = words
                 .split_first()
                 .ok_or_else(|| fail(std::io::ErrorKind::InvalidInput.into()))?;
-            if settings.pipeline_pool.is_some() {
+            if !settings.pipeline_pools.is_empty() {
                 // The key of a pipeline exists only as long as this program runs.
                 let status = tokio::process::Command::new(program)
                     .args(words)

@@ -21,6 +21,7 @@ pub mod drill;
 pub mod events;
 pub mod exec;
 pub mod export;
+pub mod forward;
 pub mod history;
 pub mod hosts;
 pub mod image;
@@ -38,6 +39,7 @@ pub mod pause;
 pub mod pki;
 pub mod plan;
 pub mod port;
+pub mod promote;
 pub mod ps;
 pub mod pull;
 pub mod push;
@@ -107,8 +109,10 @@ pub enum Command {
     Attach(attach::AttachArguments),
     Debug(debug::DebugArguments),
     Cp(cp::CpArguments),
+    Forward(forward::ForwardArguments),
     Export(export::ExportArguments),
     Commit(commit::CommitArguments),
+    Promote(promote::PromoteArguments),
     Upgrade(upgrade::UpgradeArguments),
     Rebalance(rebalance::RebalanceArguments),
     Confirm(confirm::ConfirmArguments),
@@ -182,6 +186,8 @@ pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -
         Command::Cp(arguments) => Box::pin(cp::cp(arguments, settings, output)).await,
         Command::Export(arguments) => Box::pin(export::export(arguments, settings, output)).await,
         Command::Commit(arguments) => Box::pin(commit::commit(arguments, settings, output)).await,
+        Command::Forward(arguments) => Box::pin(forward::forward(arguments, settings, output)).await,
+        Command::Promote(arguments) => Box::pin(promote::promote(arguments, settings, output)).await,
         Command::Upgrade(arguments) => upgrade::upgrade(arguments, settings, output).await,
         Command::Rebalance(arguments) => rebalance::rebalance(arguments, settings, output).await,
         Command::Confirm(arguments) => confirm::confirm(arguments, settings, output).await,

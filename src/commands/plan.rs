@@ -61,7 +61,9 @@ pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output
             hint: Some("add `--survive 1`".to_owned()),
         });
     }
-    let project = project::load_to_deploy_with(&arguments.services, settings, output)?;
+    let mut dry = settings.clone();
+    dry.dry_run = true;
+    let project = project::load_to_deploy_with(&arguments.services, &dry, output)?;
     let images = ImageOptions {
         build: arguments.build,
         ..ImageOptions::default()

@@ -40,7 +40,7 @@ pub struct PullArguments {
 
 /// Loads the project and pulls its images.
 pub async fn pull(arguments: PullArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load_with(&arguments.services, settings, output)?;
+    let project = project::load_with_images(&arguments.services, settings, output)?;
     let options = service_images::PullOptions {
         policy: arguments.policy.map(|policy| match policy.as_str() {
             "missing" => PullPolicy::Missing,

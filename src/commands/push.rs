@@ -29,7 +29,7 @@ pub struct PushArguments {
 
 /// Loads the project and pushes its images.
 pub async fn push(arguments: PushArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load_with(&arguments.services, settings, output)?;
+    let project = project::load_with_images(&arguments.services, settings, output)?;
     let images = service_images::to_push(&service_images::chosen(
         &project,
         &arguments.services,

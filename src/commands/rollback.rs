@@ -35,7 +35,7 @@ pub struct RollbackArguments {
 
 /// Finds the project by name or Compose file and rolls back.
 pub async fn rollback(arguments: RollbackArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load_or_recall(settings, output)?;
+    let project = project::load_to_roll_back(settings, output)?;
     let waiting = &arguments.waiting;
     if let Some(number) = arguments.to {
         if settings.dry_run {

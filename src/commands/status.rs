@@ -25,7 +25,10 @@ pub struct StatusArguments {
 /// Loads the project and prints its summary.
 pub async fn status(arguments: StatusArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let (project, _) = project::load_running(&[], settings, output)?;
-    let summary = summary(&project, &settings.read_only_operator(output)).await?;
+    let mut summary = summary(&project, &settings.read_only_operator(output)).await?;
+    for problem in &mut summary.problems {
+        (problem.cause, problem.command) = (output.worded(&problem.cause), output.command(&problem.command));
+    }
     output.data(&match arguments.format {
         TextFormat::Text => shown::render(&summary),
         TextFormat::Json => shown::json(&summary),

@@ -93,7 +93,12 @@ pub struct UpArguments {
 /// Loads the project, applies it and prints the addresses of its services.
 pub async fn up(arguments: UpArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     if let Some(decision) = arguments.decision() {
-        let project = project::load_or_recall(settings, output)?;
+        let load = if arguments.rollback {
+            project::load_to_roll_back
+        } else {
+            project::load_or_recall
+        };
+        let project = load(settings, output)?;
         let waiting = &arguments.waiting;
         return in_service::decide(project, decision, &arguments.services, waiting, settings, output).await;
     }

@@ -13,6 +13,13 @@ pub fn report(output: &Output, diagnostics: &[Diagnostic]) {
     if diagnostics.is_empty() {
         return;
     }
+    // Rendering wraps the lines.
+    let worded = |own: &Diagnostic| Diagnostic {
+        message: output.worded(&own.message),
+        hint: own.hint.as_deref().map(|hint| output.worded(hint)),
+        ..own.clone()
+    };
+    let diagnostics = &Vec::from_iter(diagnostics.iter().map(worded));
     let width = output.width(Stream::Stderr);
     // `render` replaces the control characters of files, so the remaining codes are its styles.
     let rendered = render(diagnostics, width, output.has_colour(Stream::Stderr));

@@ -172,6 +172,8 @@ mod tests {
             files: vec!["compose.yaml".to_owned()],
             directory: "/shop".to_owned(),
             changed: changed.iter().map(|name| (*name).to_owned()).collect(),
+            promoted: [].into(),
+            decrypted: [].into(),
             applied: Applied::default(),
         }
     }

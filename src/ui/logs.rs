@@ -90,7 +90,7 @@ impl LogPrinter {
         } else {
             // Containers with a terminal end their lines with a carriage return too.
             let text = line.text.strip_suffix('\r').unwrap_or(&line.text);
-            self.output.line(stream, &format!("{prefix}{text}\n"));
+            self.output.log(stream, &format!("{prefix}{text}\n"));
         }
     }
 

@@ -7,10 +7,13 @@
 //! stream ends early (`hoist ps | head -1`), the rest of the output is dropped without an error.
 //! [`Output::is_closed`] then lets endless commands stop.
 
+mod wording;
+
 use std::io::{self, IsTerminal, Write};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, TryLockError};
 
 use super::{style, text};
+use hoist_base::difference::confidential::SecretValues;
 use hoist_deploy::event::Dialogue;
 
 const HIDE_CURSOR: &str = "\x1b[?25l";
@@ -56,6 +59,8 @@ pub struct Output {
     stdout: Capabilities,
     stderr: Capabilities,
     sinks: Arc<Mutex<Sinks>>,
+    environment: Option<Arc<str>>,
+    hidden: Arc<RwLock<SecretValues>>,
 }
 
 struct Sinks {
@@ -140,19 +145,21 @@ impl Output {
             stdout,
             stderr,
             sinks: Arc::new(Mutex::new(sinks)),
+            environment: None,
+            hidden: Arc::default(),
         }
     }
 
     /// Prints the result of a command to stdout, such as a table, JSON or a plan. Not affected by
     /// quiet mode.
     pub fn data(&self, text: &str) {
-        self.write(Stream::Stdout, &ended(text), false);
+        self.line(Stream::Stdout, text);
     }
 
     /// Prints a document to stdout. A file or pipe gets it without any change, not even a line
     /// break at the end. On a terminal, control characters are made visible.
     pub fn exact(&self, text: &str) {
-        self.write(Stream::Stdout, text, !self.stdout.terminal);
+        self.write(Stream::Stdout, &self.without_secrets(text), !self.stdout.terminal);
     }
 
     /// Prints data that replaces all content of a terminal. A file or pipe gets it appended.
@@ -178,7 +185,7 @@ impl Output {
     /// Prints sentences. On a terminal, long lines are wrapped at spaces.
     pub fn prose(&self, stream: Stream, text: &str) {
         match self.size(stream).filter(|_| !text.is_empty()) {
-            Some((width, _)) => self.write(stream, &(text::hanging(text, width) + "\n"), false),
+            Some((width, _)) => self.write(stream, &(text::hanging(&self.worded(text), width) + "\n"), false),
             None => self.line(stream, text),
         }
     }
@@ -190,7 +197,12 @@ impl Output {
 
     /// Prints a line to one of the streams, even in quiet mode.
     pub fn line(&self, stream: Stream, text: &str) {
-        self.write(stream, &ended(text), false);
+        self.write(stream, &ended(&self.worded(text)), false);
+    }
+
+    /// Prints a line of a container.
+    pub(super) fn log(&self, stream: Stream, text: &str) {
+        self.write(stream, &ended(&self.without_secrets(text)), false);
     }
 
     /// Prints a line with its control characters. Only for `logs --raw`.
@@ -267,7 +279,10 @@ impl Output {
             0 => String::new(),
             rows => format!("\r\x1b[{rows}A"),
         });
-        let lines: Vec<String> = lines.iter().map(|line| self.fitting(Stream::Stderr, line)).collect();
+        let lines: Vec<String> = lines
+            .iter()
+            .map(|line| self.fitting(Stream::Stderr, &self.without_secrets(line)))
+            .collect();
         for line in &lines {
             codes.push_str(line);
             codes.push_str("\x1b[K\n");
@@ -284,7 +299,7 @@ impl Output {
         sinks.region.clear();
         sinks.released = false;
         for line in lines {
-            codes.push_str(&ended(&self.fitting(Stream::Stderr, line)));
+            codes.push_str(&ended(&self.fitting(Stream::Stderr, &self.worded(line))));
         }
         if std::mem::take(&mut sinks.cursor_hidden) {
             codes.push_str(SHOW_CURSOR);
@@ -444,7 +459,7 @@ impl Dialogue for Output {
         let region = std::mem::take(&mut sinks.region);
         sinks.stderr.write(&self.erased(&region));
         sinks.release();
-        sinks.stderr.write(&format!("{question} [y/N] "));
+        sinks.stderr.write(&(self.question(question) + " "));
         drop(sinks);
         let mut answer = String::new();
         let agrees =

@@ -4,6 +4,8 @@ mod architecture;
 mod bad_input;
 mod cloud_keys;
 mod completion;
+mod environments;
+mod fetched_secrets;
 mod host_planning;
 mod init;
 mod loading;

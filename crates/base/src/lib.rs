@@ -6,4 +6,6 @@ pub mod difference;
 pub mod machine;
 pub mod private_file;
 pub mod size;
+#[doc(hidden)]
+pub mod sops;
 pub mod visible;

@@ -66,6 +66,20 @@ pub fn parse_with_warnings(
     Ok(reader.warnings.into_values().collect())
 }
 
+/// Returns the variables that a file sets over another one. With them in its lookup, `URL=https://$HOST` of the
+/// first file gets the host of the second. Parsing the files themselves reports their errors.
+#[doc(hidden)]
+pub fn overrides(base: &str, own: &str, lookup: &Lookup<'_>) -> Variables {
+    let read = |texts: &[&str]| {
+        let mut all = Variables::new();
+        texts.iter().for_each(|text| drop(parse("", text, lookup, &mut all)));
+        all
+    };
+    let (named, mut all) = (read(&[own]), read(&[base, own]));
+    all.retain(|name, _| named.contains_key(name));
+    all
+}
+
 /// The most warnings for one file. Each has a masked copy of its text.
 const WARNINGS: usize = 20;
 

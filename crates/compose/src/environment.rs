@@ -17,17 +17,24 @@ use super::tree::{Mapping, Node, Put, Value};
 struct EnvironmentSources<'a> {
     variables: &'a BTreeMap<String, String>,
     read: &'a FileReader<'a>,
+    /// The value of `--env`.
+    overlay: Option<&'a str>,
 }
 
 /// Resolves `env_file` and `environment` of every service. Reports errors only for required services.
 pub fn resolve(
     project: &mut Node,
     variables: &BTreeMap<String, String>,
+    overlay: Option<&str>,
     read: &FileReader<'_>,
     is_required: impl Fn(&str) -> bool,
     findings: &mut Findings,
 ) {
-    let sources = EnvironmentSources { variables, read };
+    let sources = EnvironmentSources {
+        variables,
+        read,
+        overlay,
+    };
     let services = project.get_mut("services").and_then(Node::as_map_mut);
     for (name, entry) in services.into_iter().flat_map(|services| services.iter_mut()) {
         match entry.value.as_map_mut() {
@@ -41,7 +48,11 @@ pub fn resolve(
 /// Resolves `label_file` of every service.
 pub fn resolve_labels(project: &mut Node, read: &FileReader<'_>, findings: &mut Findings) {
     let variables = &BTreeMap::new();
-    let sources = EnvironmentSources { variables, read };
+    let sources = EnvironmentSources {
+        variables,
+        read,
+        overlay: None,
+    };
     for service in services(project) {
         sources.labels(service, findings);
     }
@@ -136,10 +147,17 @@ impl EnvironmentSources<'_> {
                 continue;
             }
             let hint = "set `required: false` if the file is optional";
-            let Some(text) = self.text(path, "environment file", required.then_some(hint), findings) else {
-                continue;
-            };
-            self.merge(path, &text, raw, &lookup, &mut known, &mut merged, findings);
+            let sibling = self.sibling(path, findings);
+            // Those who deploy only the environment need not have the file of production.
+            let hint = (required && sibling.is_none()).then_some(hint);
+            if let Some(text) = self.text(path, "environment file", hint, findings) {
+                let newer = sibling.as_ref().map(|(_, own)| dotenv::overrides(&text, own, &lookup));
+                let lookup = |name: &str| lookup(name).or_else(|| newer.as_ref()?.get(name).cloned());
+                self.merge(path, &text, raw, &lookup, &mut known, &mut merged, findings);
+            }
+            if let Some((path, text)) = &sibling {
+                self.merge(path, text, raw, &lookup, &mut known, &mut merged, findings);
+            }
         }
         if merged.is_empty() && !service.contains_key("environment") {
             return;
@@ -153,6 +171,16 @@ impl EnvironmentSources<'_> {
         if let Some(place) = place {
             service.put("environment", Node::new(Value::map(merged), place));
         }
+    }
+
+    /// Returns the path and the text of the version of a file for `--env`.
+    fn sibling(&self, path: &Node, findings: &mut Findings) -> Option<(Node, String)> {
+        let mut all = crate::overlay::siblings(Path::new(path.as_text()?), self.overlay?).into_iter();
+        all.find_map(|name| {
+            let own = Node::text(name.display().to_string(), &path.place);
+            self.text(&own, "environment file", None, findings)
+                .map(|text| (own, text))
+        })
     }
 
     /// Merges `label_file` into `labels`. Interpolation in label files sees only labels of these

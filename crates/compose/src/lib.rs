@@ -25,6 +25,8 @@ pub mod model;
 mod names;
 pub mod nearest;
 pub mod output;
+#[doc(hidden)]
+pub mod overlay;
 pub mod parse;
 mod paths;
 pub mod places;

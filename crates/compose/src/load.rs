@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::assemble::{Assembler, ComposeFile, FileSet};
 use super::findings::Findings;
 use super::model::Project;
+use super::overlay::{Derivation, Overlay};
 use super::source::{Diagnostic, Severity, Source};
 use super::support::{self, UsedAttribute};
 use super::tree::{Mapping, Node, Put, Value};
@@ -80,10 +81,16 @@ impl LoadedModel {
 /// Returns all errors of the files, sorted by file and position. A stage does not run if errors of
 /// an earlier stage would make its findings meaningless.
 pub fn load(request: &LoadRequest<'_>) -> Result<Loaded, Vec<Diagnostic>> {
+    load_in(request, None)
+}
+
+/// Does the same as [`load`] for an environment.
+#[doc(hidden)]
+pub fn load_in(request: &LoadRequest<'_>, overlay: Option<&Overlay>) -> Result<Loaded, Vec<Diagnostic>> {
     let mut findings = Findings::default();
     let mut secret_values = Vec::new();
     let mut unusable = Findings::default();
-    let loaded = run(request, &mut secret_values, &mut findings, &mut unusable);
+    let loaded = run(request, overlay, &mut secret_values, &mut findings, &mut unusable);
     for found in std::mem::take(&mut unusable.warnings) {
         findings.push(found);
     }
@@ -114,8 +121,14 @@ pub fn load(request: &LoadRequest<'_>) -> Result<Loaded, Vec<Diagnostic>> {
 ///
 /// As [`load`].
 pub fn load_model(request: &LoadRequest<'_>) -> Result<LoadedModel, Vec<Diagnostic>> {
+    load_model_in(request, None)
+}
+
+/// Does the same as [`load_model`] for an environment.
+#[doc(hidden)]
+pub fn load_model_in(request: &LoadRequest<'_>, overlay: Option<&Overlay>) -> Result<LoadedModel, Vec<Diagnostic>> {
     let mut findings = Findings::default();
-    let merged = merged(request, &mut findings);
+    let merged = merged(request, overlay, &mut findings);
     let secret_values = merged.as_ref().map(MergedFiles::secrets).unwrap_or_default();
     finish(request, &secret_values, &mut findings);
     match merged {
@@ -151,9 +164,27 @@ struct MergedFiles {
     uses: Vec<UsedAttribute>,
 }
 
-fn merged(request: &LoadRequest<'_>, findings: &mut Findings) -> Option<MergedFiles> {
-    let files = parsed(request, findings)?;
-    let name = project_name(request, &files, findings);
+/// Returns the merged files and their name without an environment. Their errors do not concern it.
+fn without(overlay: &Overlay, request: &LoadRequest<'_>) -> Option<(Node, String)> {
+    let base = LoadRequest {
+        files: request.files[..overlay.base_files].to_vec(),
+        directory: request.directory.clone(),
+        name: overlay.base_name.clone(),
+        environment: overlay.base_variables.clone(),
+        profiles: Vec::new(),
+        services: Vec::new(),
+        ..*request
+    };
+    merged(&base, None, &mut Findings::default()).map(|own| (own.tree, own.name))
+}
+
+fn merged(request: &LoadRequest<'_>, overlay: Option<&Overlay>, findings: &mut Findings) -> Option<MergedFiles> {
+    let mut files = parsed(request, findings)?;
+    let mut name = project_name(request, &files, findings);
+    let derivation = overlay.map(|own| Derivation::begin(own, without(own, request), &mut files));
+    if let Some(derivation) = &derivation {
+        name = derivation.name(name);
+    }
     let mut variables = request.environment.clone();
     variables.insert("COMPOSE_PROJECT_NAME".to_owned(), name.clone());
     let set = FileSet {
@@ -176,6 +207,9 @@ fn merged(request: &LoadRequest<'_>, findings: &mut Findings) -> Option<MergedFi
         return None;
     }
     let uses = support::uses(&tree, request.stages.all_attributes_listed);
+    if let Some(derivation) = &derivation {
+        derivation.finish(&mut tree, &request.environment);
+    }
     if request.stages.normalization {
         set_name(&mut tree, &name);
         defaults::imply(&mut tree, &name);
@@ -200,11 +234,12 @@ fn merged(request: &LoadRequest<'_>, findings: &mut Findings) -> Option<MergedFi
 
 fn run(
     request: &LoadRequest<'_>,
+    overlay: Option<&Overlay>,
     secret_values: &mut Vec<String>,
     findings: &mut Findings,
     unusable: &mut Findings,
 ) -> Option<Loaded> {
-    let merged = merged(request, findings)?;
+    let merged = merged(request, overlay, findings)?;
     *secret_values = merged.secrets();
     let MergedFiles {
         mut tree,
@@ -232,7 +267,8 @@ fn run(
     let unneeded = selection::unneeded(&tree, request);
     if request.stages.environment_resolution {
         let is_required = |service: &str| request.stages.env_files_required && !unneeded.contains(service);
-        environment::resolve(&mut tree, &variables, request.read, is_required, findings);
+        let name = overlay.map(|own| own.name.as_str());
+        environment::resolve(&mut tree, &variables, name, request.read, is_required, findings);
     }
     environment::resolve_labels(&mut tree, request.read, findings);
     selection::select(&mut tree, &mut disabled, request, findings);

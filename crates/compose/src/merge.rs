@@ -75,7 +75,7 @@ fn rule(path: &[String]) -> MergeRule {
         ["services", _, "build"] => MergeRule::Build,
         ["services", _, "logging"] => MergeRule::Driver,
         ["networks", _, "ipam", "config"] => MergeRule::Pools,
-        ["x-hosts", _, "ssh"] => MergeRule::Replace,
+        ["x-hosts", _, "ssh"] | ["secrets", _, "x-command"] => MergeRule::Replace,
         _ => MergeRule::Usual,
     }
 }

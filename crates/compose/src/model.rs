@@ -6,6 +6,8 @@ mod affinity;
 mod attached;
 pub mod cinder;
 mod deploy;
+mod encrypted;
+mod environment;
 pub mod glance;
 mod hook;
 mod hosts;
@@ -27,6 +29,8 @@ use serde_json::Value;
 pub use affinity::{Affinity, AffinityRule, AffinityTarget};
 pub use attached::{Link, ServiceNetwork, VolumesFrom, VolumesSource};
 pub use deploy::{Deploy, DeployMode, EndpointMode, Resources, RestartCondition, RestartPolicy, UpdateConfig};
+pub use encrypted::Encrypted;
+pub use environment::Environment;
 pub use hook::{Hook, PreStart};
 pub use hosts::{
     DockerApi, DockerInstall, DockerSettings, Firewall, GroupProvider, HostGroup, HostOrder, HostUpdates, ImagePruning,
@@ -89,6 +93,10 @@ pub struct Project {
     pub extensions: IndexMap<String, Value>,
     /// The positions of attributes in the source files, for messages.
     pub places: Places,
+    /// Its relation to other deployments of the same files.
+    pub environment: Environment,
+    /// The values from files of SOPS.
+    pub encrypted: Encrypted,
 }
 
 /// A service in canonical form. Each field has the name of its attribute in the Compose
@@ -561,6 +569,10 @@ pub enum FileSource {
         /// `None`: the variable is not set.
         value: Option<String>,
     },
+    /// `x-command`: a program and its arguments; secrets only. The loader does not run it.
+    Command(Vec<String>),
+    /// What the caller of the loader has got from a command, an encrypted file or a pipe.
+    Fetched(Vec<u8>),
 }
 
 // `Debug` must not print the values of secrets.
@@ -568,6 +580,8 @@ impl std::fmt::Debug for FileSource {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             FileSource::External => f.write_str("External"),
+            FileSource::Command(_) => f.write_str("Command"),
+            FileSource::Fetched(_) => f.write_str("Fetched"),
             FileSource::File(path) => write!(f, "File({})", path.display()),
             FileSource::Content(text) => write!(f, "Content({} bytes)", text.len()),
             FileSource::Environment { variable, .. } => write!(f, "Environment({variable})"),

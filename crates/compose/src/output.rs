@@ -149,7 +149,14 @@ impl Canonical {
 
 /// Returns the host settings of a loaded project as a separate Compose file.
 pub(crate) fn hosts_part(tree: &Node) -> String {
-    let keys = ["name", "x-hosts", "x-openstack", "x-pool"].iter();
+    let keys = [
+        "name",
+        "x-hosts",
+        "x-openstack",
+        "x-pool",
+        crate::model::Environment::KEY,
+    ]
+    .iter();
     let stated = keys.filter_map(|key| {
         Some((
             (*key).to_owned(),

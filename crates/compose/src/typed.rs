@@ -22,7 +22,7 @@ use std::sync::Arc;
 use indexmap::IndexMap;
 
 use super::findings::Findings;
-use super::model::{Project, Service};
+use super::model::{FileObject, Project, Service};
 use super::paths::Base;
 use super::places::Places;
 use super::profiles::Disabled;
@@ -75,24 +75,30 @@ pub fn project(
         (key.clone(), network)
     });
     let volumes = section("volumes").map(|(key, entry)| (key.clone(), resources::volume(&entry.value)));
-    let objects = |kind| {
+    let objects = |kind, read: fn(&Node, &BTreeMap<String, String>) -> FileObject| {
         section(kind)
-            .map(|(key, entry)| (key.clone(), resources::file_object(&entry.value, frame.variables)))
+            .map(|(key, entry)| (key.clone(), read(&entry.value, frame.variables)))
             .collect()
     };
     // As in docker compose, the values of an inactive service cause no errors.
     let unchecked_mounts = |service| mounts::mounts(service, &mut Findings::default());
     let extensions = read::extensions(&tree, &["x-hosts", "x-pool", "x-openstack"]);
+    let environment = crate::overlay::read(&tree);
+    let pool_name = if environment.shares_pool {
+        &environment.base
+    } else {
+        &frame.name
+    };
     let mut project = Project {
         services,
         disabled: disabled.keys().cloned().collect(),
         disabled_mounts: disabled.values().map(|entry| unchecked_mounts(&entry.value)).collect(),
         networks: networks.collect(),
         volumes: volumes.collect(),
-        configs: objects("configs"),
-        secrets: objects("secrets"),
+        configs: objects("configs", resources::file_object),
+        secrets: objects("secrets", resources::secret),
         hosts: hosts::groups(&tree, frame.variables, &frame.directory, findings),
-        pool: hosts::pool(&tree, &frame.name, &base, findings),
+        pool: hosts::pool(&tree, pool_name, &base, findings),
         openstack: hosts::openstack(&tree, frame.variables, &frame.directory, findings),
         backup: None,
         notify: notify::read(&tree, frame.variables, findings),
@@ -100,6 +106,8 @@ pub fn project(
         canonical: output::Canonical::new(Arc::clone(&tree)),
         extensions,
         places: Places::of(Arc::clone(&tree)),
+        environment,
+        encrypted: Default::default(),
         name: frame.name,
         directory: frame.directory,
         files: frame.files,

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 
 use super::findings::Findings;
 use super::tree::{Entry, Mapping, Node, Value};
+use super::values::words;
 
 /// Checks the merged files.
 pub fn check(project: &Node, findings: &mut Findings) {
@@ -16,7 +17,11 @@ pub fn check(project: &Node, findings: &mut Findings) {
         one_source(name, "config", &["file", "environment", "content"], entry, findings);
     }
     for (name, entry) in section(project, "secrets") {
-        one_source(name, "secret", &["file", "environment"], entry, findings);
+        // Docker Compose needs `file` or `environment`, so a file for both tools has one next to the command.
+        match entry.value.get("x-command") {
+            Some(command) => secret_command(command, findings),
+            None => one_source(name, "secret", &["file", "environment"], entry, findings),
+        }
     }
     for (_, entry) in section(project, "services") {
         service(&entry.value, findings);
@@ -62,6 +67,22 @@ fn one_source(name: &str, what: &str, keys: &[&str], entry: &Entry, findings: &m
             let message = format!("the {what} `{name}` has both `{first}` and `{second}`");
             findings.error(message, &object[second].key);
         }
+    }
+}
+
+fn secret_command(command: &Node, findings: &mut Findings) {
+    // The splitting ends at an operator of a shell, and would drop the rest.
+    let is_whole = |line: &str| {
+        let counts = words(line).zip(words(&format!("{line} end")));
+        counts.is_some_and(|(own, longer)| !own.is_empty() && own.len() < longer.len())
+    };
+    if !command.as_text().is_none_or(is_whole) || command.as_list().is_some_and(<[Node]>::is_empty) {
+        let hint = "it runs without a shell; for a pipe, write `sh -c '… | …'`".to_owned();
+        findings.error_hint(
+            "`x-command` must be one program with its arguments",
+            &command.place,
+            Some(hint),
+        );
     }
 }
 

@@ -13,6 +13,7 @@ use super::findings::Findings;
 use super::schema::{self, Object, Type};
 use super::tree::{Node, Value};
 
+pub use command::words;
 pub use texts::go_text;
 
 /// Converts the values of the whole project.

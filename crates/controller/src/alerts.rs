@@ -16,7 +16,8 @@ use hoist_engine::audit::{AuditChain, AuditRecord};
 use hoist_engine::jobs::time_text;
 use hoist_engine::{Engine, EngineError};
 
-const DEPLOYMENTS: [&str; 8] = [
+const DEPLOYMENTS: [&str; 9] = [
+    "promote",
     "up",
     "scale",
     "upgrade",

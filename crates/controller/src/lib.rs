@@ -7,6 +7,7 @@
 mod alerts;
 mod ca;
 mod dump;
+mod forward;
 mod jobs;
 pub mod keys;
 pub mod outside;
@@ -33,8 +34,13 @@ const INTERVAL: Duration = Duration::from_secs(2);
 /// An error that is only logged or shown.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Runs the controller. Returns only if it cannot start, or if it is to write a dump.
+/// Runs the controller. Returns only if it cannot start, or if it is to write a dump or to forward.
 pub fn main() -> ExitCode {
+    if let [_, command, arguments @ ..] = &Vec::from_iter(std::env::args())[..]
+        && command == forward::COMMAND
+    {
+        return forward::run(arguments);
+    }
     tracing_subscriber::fmt()
         .with_ansi(false)
         .with_target(false)

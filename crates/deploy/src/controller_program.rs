@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
 
+use hoist_engine::containers::UploadedFile;
 use hoist_engine::observation::ObservedNode;
 use hoist_plan::controller::NAME;
 use hoist_plan::digest;
@@ -29,6 +30,43 @@ impl Program {
     pub(crate) fn find(nodes: &[ObservedNode]) -> Result<Program, IngressError> {
         let own = std::env::current_exe().and_then(std::fs::canonicalize).ok();
         Program::near(own.as_deref().and_then(Path::parent), nodes)
+    }
+
+    /// Returns the build for a processor, such as `x86_64`.
+    pub(crate) fn for_machine(machine: &str) -> Option<Program> {
+        let (id, architecture) = (machine.to_owned(), machine.to_owned());
+        Program::find(&[ObservedNode {
+            id,
+            architecture,
+            manager: true,
+            ..ObservedNode::default()
+        }])
+        .ok()
+    }
+
+    /// Returns the files that run in a folder of any container, and the words that start them there.
+    pub(crate) fn in_folder(&self, folder: &str) -> io::Result<(Vec<UploadedFile>, Vec<String>)> {
+        let place = |path: &Path| format!("{folder}/{}", path.file_name().unwrap_or_default().display());
+        let mut files = Vec::new();
+        for path in self.libraries()?.iter().chain([&self.path]) {
+            files.push(UploadedFile {
+                path: place(path),
+                content: std::fs::read(path)?,
+                mode: 0o555,
+                user: 0,
+                group: 0,
+            });
+        }
+        let mut words = Vec::new();
+        if let Some(loader) = loader(&File::open(&self.path)?)? {
+            words.extend([
+                format!("/{}", place(Path::new(&loader))),
+                "--library-path".to_owned(),
+                format!("/{folder}"),
+            ]);
+        }
+        words.push(format!("/{}", place(&self.path)));
+        Ok((files, words))
     }
 
     fn near(folder: Option<&Path>, nodes: &[ObservedNode]) -> Result<Program, IngressError> {

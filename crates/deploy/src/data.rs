@@ -78,7 +78,7 @@ async fn same_folder(
         let known = known_projects::recall(&operator.state, other);
         let is_here =
             with_containers.contains(other) || known.is_some_and(|known| known.directory == project.directory);
-        is_here && *other != project.name
+        is_here && *other != project.name && !project.is_sibling(other)
     });
     Ok(found)
 }

@@ -174,6 +174,9 @@ pub enum DeployError {
         key: String,
         reason: String,
     },
+    /// The command would harm another environment, or cannot take its images.
+    #[error("{message}")]
+    Environment { message: String, hint: String },
     /// A newer version of Hoist has stored data that this one must not change.
     #[error(
         "a newer version of Hoist has changed {place} to storage format {format}, which this version does not know"

@@ -13,7 +13,9 @@
 
 mod address;
 mod builds;
+mod environments;
 mod execute;
+mod not_fetched;
 mod planner;
 mod planning;
 mod port_rules;
@@ -35,11 +37,13 @@ use crate::lock::{self, Acquisition, Lock};
 use crate::operator::Operator;
 use crate::pool::{self, Pool};
 use crate::session::Session;
+use crate::session::promoted::Promoted;
 use crate::state::audit;
 use crate::state::brought_images::ImagesBefore;
+use crate::state::contents::withheld;
 use hoist_compose::Project;
 use hoist_engine::ImageName;
-use hoist_plan::Plan;
+use hoist_plan::{Note, Plan};
 
 /// One command on one project.
 #[derive(Clone, Copy)]
@@ -105,6 +109,17 @@ impl<'a> Command<'a> {
 
     async fn stages<P: Planner>(self, run: &mut Run<'_>, planner: &P) -> Result<Next<P>, DeployError> {
         let survey = self.survey(planner).await?;
+        let guest = Box::pin(self.as_guest(planner, survey.pool.as_ref())).await?;
+        let project = guest.as_ref().unwrap_or(self.project);
+        Command { project, ..self }.after_survey(run, planner, survey).await
+    }
+
+    async fn after_survey<P: Planner>(
+        self,
+        run: &mut Run<'_>,
+        planner: &P,
+        survey: prepare::Survey,
+    ) -> Result<Next<P>, DeployError> {
         run.locks_late = self.may_lock_late(planner, &survey);
         let pool = match &survey.pool {
             Some(pool) => pool.as_it_is(),
@@ -166,12 +181,24 @@ pub async fn dry_run<P: Planner>(
     planner: &P,
     repairs: &mut Plan,
 ) -> Result<Planned<P::Sequence>, DeployError> {
-    let project = &Arc::new(project.clone());
+    let not_compared = project
+        .encrypted
+        .assumed
+        .as_ref()
+        .and_then(|_| withheld::not_compared(project));
+    let project = &Arc::new(match not_compared {
+        Some(_) => Box::pin(not_fetched::as_deployed(project, operator)).await?,
+        None => project.clone(),
+    });
     let (command, mut run) = (Command::new(project, operator, None, ""), Run::default());
     loop {
         let outcome = Box::pin(command.stages(&mut run, planner)).await;
         repairs.steps = std::mem::take(&mut run.repairs);
-        if let Next::Done(done) = outcome? {
+        if let Next::Done(mut done) = outcome? {
+            let notes = environments::note(project)
+                .into_iter()
+                .chain(not_compared.map(Note::of));
+            done.planned.plan.notes.splice(..0, notes);
             return Ok(done.planned);
         }
     }
@@ -222,6 +249,8 @@ struct Run<'a> {
     built: Vec<ImageName>,
     /// The images of the hosts that make builds on this machine needless.
     deployed_builds: Option<Builders>,
+    /// The images that need no build and no pull.
+    promoted: Promoted,
     /// The number of changes, without those of hosts.
     changes: usize,
 }

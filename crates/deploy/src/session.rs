@@ -2,6 +2,7 @@
 
 mod addresses;
 mod certificates;
+pub(crate) mod promoted;
 mod pull_policies;
 mod read_back;
 mod revision;
@@ -77,6 +78,8 @@ pub struct Session {
     pub(crate) survey: Option<crate::pool::PoolSurvey>,
     /// Nothing is built, and no host is waited for.
     pub is_dry_run: bool,
+    /// The images that this command promotes.
+    pub(crate) promotion: Option<promoted::Promoted>,
     builders: Arc<Builders>,
     contents: Arc<Contents>,
     /// Images to query in addition to those that the Compose file names.
@@ -110,6 +113,7 @@ impl Session {
             providers: None,
             survey: None,
             is_dry_run: false,
+            promotion: None,
             builders: Arc::default(),
             contents,
             exact_images: Vec::new(),
@@ -154,6 +158,11 @@ impl Session {
                     break observed;
                 }
             };
+            // Storing the next revision reports one that cannot be read.
+            let last = self.revisions().last(&observed).await.ok().flatten();
+            let last = last.filter(|_| project.hosts.is_empty() || engines.manager.is_some());
+            self.observe_promoted(last.as_ref(), &mut observed).await?;
+            observed.decrypted = last.map(|own| own.decrypted).unwrap_or_default();
             observed.pulled.clone_from(&self.pulled);
             observed.builds.extend(self.builders.observed(project));
             bind_copies::observe(engines, &project.name, &self.contents, &mut observed).await?;
@@ -241,6 +250,14 @@ impl Session {
 
     /// Plans the changes from the observed state to the requested one.
     pub(super) fn plan(&self, observed: &Observation, intent: &Intent) -> Result<Plan, DeployError> {
+        if let Some(file) = self.project.encrypted.sealed_files.first().filter(|_| !self.is_dry_run) {
+            let reason = "this command has not decrypted it, so it deploys no service".to_owned();
+            return Err(DeployError::Content {
+                kind: "environment file",
+                key: file.clone(),
+                reason,
+            });
+        }
         let intent = if self.is_dry_run {
             intent
         } else {
@@ -248,7 +265,8 @@ impl Session {
         };
         let plan = plan::up(&self.project, self.situation(observed), intent);
         let plan = plan.map_err(|errors| LocatedError::all(&self.project, errors))?;
-        Ok(plan.hiding(&self.contents.secret_values()))
+        let decrypted = self.project.encrypted.values.iter().chain(&observed.decrypted);
+        Ok(plan.hiding(&self.contents.secret_values().with_variables(decrypted)))
     }
 
     /// Checks that the hosts meet the new requirements of a plan.

@@ -7,6 +7,8 @@ pub mod location;
 mod lost;
 pub(crate) mod notes;
 mod pins;
+#[doc(hidden)]
+pub mod siblings;
 mod ties;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -81,6 +81,26 @@ impl<'a> PlanBuilder<'a> {
         self.observed().target()
     }
 
+    /// Returns the image that a service must run whatever its name stands for: that of a revision, or a promoted one.
+    pub(super) fn exact_image(&self, service: &str) -> Option<&'a hoist_engine::ImageName> {
+        let project = self.project();
+        let promoted = || {
+            self.observed()
+                .promoted
+                .get(&*project.services.get(service)?.image_name(&project.name))
+        };
+        self.intent.exact_image(service).or_else(promoted)
+    }
+
+    /// Returns the reason of the step that brings such an image to hosts.
+    pub(super) fn origin_of(&self, exact: &hoist_engine::ImageName) -> &'static str {
+        if self.observed().promoted.values().any(|own| own == exact) {
+            "promoted"
+        } else {
+            "previous version"
+        }
+    }
+
     pub(super) fn intent(&self) -> &'a Intent {
         self.intent
     }

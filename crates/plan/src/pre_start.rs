@@ -71,12 +71,20 @@ pub(crate) fn push(
         return builder.note(message, Some(format!("services.{}.pre_start", service.name)));
     }
     for (index, entry) in service.pre_start.iter().enumerate() {
+        let mut entry = entry.clone();
+        if let Some(exact) = entry
+            .image
+            .as_deref()
+            .and_then(|name| builder.observed().promoted.get(name))
+        {
+            entry.image = Some(exact.to_string());
+        }
         let hook = Box::new(HookPlan {
             service: service.name.clone(),
             index,
             image: entry.image.as_deref().map(ImageName::parse),
             hosts: hosts.to_vec(),
-            runtime: runtime(entry),
+            runtime: runtime(&entry),
         });
         before.push(builder.push(Action::PreStart { hook }, before.clone(), "new version"));
     }

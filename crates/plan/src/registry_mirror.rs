@@ -141,7 +141,10 @@ fn service(
 
 /// Adds the steps that create, repair or remove the mirror. Returns the step that pulls wait for.
 pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) -> Option<StepId> {
-    builder.intent().up()?;
+    builder
+        .intent()
+        .up()
+        .filter(|_| !builder.project().environment.is_guest)?;
     let observed = builder.observed();
     let Some(upstream) = builder.project().pool.docker.registry_mirror.clone() else {
         remove(builder);

@@ -39,13 +39,16 @@ pub(crate) fn pool(overview: &Overview, start: &str) -> Value {
         Value::from_iter(selected.map(|(project, one)| {
             let is_own = *project == overview.projects[0].summary.project;
             let command = one.command.replacen("hoist", start, usize::from(is_own));
+            let cause = one
+                .cause
+                .replace("`hoist ", &format!("`{} ", if is_own { start } else { "hoist" }));
             let mut services = overview
                 .projects
                 .iter()
                 .filter(|own| own.summary.project == *project)
                 .flat_map(|own| &own.summary.services);
             json!({
-                "project": project, "severity": one.severity.as_str(), "subject": one.subject, "cause": one.cause,
+                "project": project, "severity": one.severity.as_str(), "subject": one.subject, "cause": cause,
                 "command": command, "is_of_service": services.any(|own| own.name == one.subject),
                 "is_of_host": overview.hosts.iter().any(|own| own.name == one.subject),
             })

@@ -79,6 +79,10 @@ fn command_line() -> Vec<Sample> {
             source: denied()
         },
         Compose(findings("services:\n  web:\n    imagee: nginx:1.27\n")) | Compose(findings("services: [web\n")),
+        Secret {
+            message: "secret `db`: `op` has printed nothing".into(),
+            hint: "run its `x-command` in the project's folder; it must print the value and exit with 0"
+        },
         Usage {
             message: "no service `wbe`".into(),
             hint: Some("run `hoist config --services` to list the services".into())

@@ -110,7 +110,7 @@ pub async fn ask_about_volumes(project: &Project, options: &mut UpOptions, setti
         }
     }
     if changed {
-        output.message("Delete these volumes with their data, and create them again? [y/N]");
+        output.message(&output.question("Delete these volumes with their data, and create them again?"));
         let mut answer = String::new();
         options.recreate_volumes = std::io::stdin().read_line(&mut answer).is_ok() && is_true(&answer);
     }

@@ -20,6 +20,9 @@ pub struct GlobalArguments {
     /// Project name [default: `name:` in the file, or the folder's name]
     #[arg(short, long, value_name = "NAME")]
     pub project_name: Option<String>,
+    /// Environment, such as `staging` [env: HOIST_ENV]
+    #[arg(long, value_name = "NAME")]
+    pub env: Option<String>,
     /// Base folder for relative paths [default: folder of the first Compose file]
     #[arg(long, value_name = "PATH", alias = "workdir")]
     pub project_directory: Option<PathBuf>,

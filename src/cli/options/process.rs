@@ -1,5 +1,6 @@
 //! Defines the options of commands that start a process in a container.
 
+use std::collections::BTreeMap;
 use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
@@ -7,6 +8,7 @@ use clap::{ArgAction, Args};
 use indexmap::IndexMap;
 
 use crate::cli::error::CliError;
+use crate::cli::fetch::EnvFiles;
 use crate::cli::settings::Settings;
 use crate::cli::{discovery, project};
 use crate::ui::diagnostics;
@@ -50,15 +52,31 @@ impl ProcessOptions {
         if files.is_empty() && self.environment.is_empty() {
             return Ok(variables);
         }
-        let known = match discovery::find(settings) {
-            Err(CliError::NoFile { .. }) => settings.environment.variables.clone(),
-            found => found?.variables,
+        let reader = EnvFiles::decrypting(&settings.environment);
+        let found = match files.is_empty() {
+            true => discovery::variables(settings, &self.environment),
+            false => discovery::find(settings, &reader).map(|found| found.variables),
         };
+        let known = match found {
+            Err(CliError::NoFile { .. }) => settings.environment.variables.clone(),
+            found => found?,
+        };
+        self.check_no_environment(&known, settings)?;
         let lookup = |name: &str| known.get(name).cloned();
         for file in files {
-            let (_, text) = project::read(&settings.environment.directory, file)?;
-            let warnings = dotenv::parse_with_warnings(&file.display().to_string(), &text, &lookup, &mut variables)
+            let (_, mut text) = project::read(&settings.environment.directory, file)?;
+            if hoist_base::sops::format(text.as_bytes()).is_some() {
+                let plain = reader.read(&settings.environment.directory.join(file));
+                reader.check()?;
+                let plain = plain.map_err(|source| CliError::FileUnreadable {
+                    path: file.clone(),
+                    source,
+                })?;
+                text = String::from_utf8_lossy(&plain).into_owned();
+            }
+            let mut warnings = dotenv::parse_with_warnings(&file.display().to_string(), &text, &lookup, &mut variables)
                 .map_err(|found| CliError::Compose(vec![*found]))?;
+            reader.redact(&mut warnings);
             diagnostics::report(&settings.output(), &warnings);
         }
         variables.extend(self.environment.iter().filter_map(|entry| match entry.split_once('=') {
@@ -66,6 +84,24 @@ impl ProcessOptions {
             None => Some((entry.clone(), lookup(entry)?)),
         }));
         Ok(variables)
+    }
+
+    /// `exec --env staging db …` would run in production.
+    fn check_no_environment(&self, known: &BTreeMap<String, String>, settings: &Settings) -> Result<(), CliError> {
+        let is_environment = |name: &&String| {
+            !name.contains('=')
+                && !known.contains_key(*name)
+                && discovery::find(settings, &EnvFiles::default())
+                    .is_ok_and(|found| found.originals.environments().contains(name))
+        };
+        self.environment.iter().find(is_environment).map_or(Ok(()), |name| {
+            Err(CliError::Usage {
+                message: format!("after this command, `--env {name}` names a variable, and none is set"),
+                hint: Some(format!(
+                    "for the environment, put it before the command: `hoist --env {name} …`"
+                )),
+            })
+        })
     }
 
     /// Returns [`Self::variables`] as `NAME=VALUE`.

@@ -35,6 +35,8 @@ fn target(project: &Project, service: &Service, build: &Build, push: bool) -> Va
         .filter_map(|(id, key)| match &project.secrets.get(key)?.source {
             FileSource::File(path) => Some(format!("id={id},type=file,src={}", path.display())),
             FileSource::Environment { variable, .. } => Some(format!("id={id},type=env,env={variable}")),
+            // Bake has no source for these, so its user provides the variable.
+            FileSource::Command(_) | FileSource::Fetched(_) => Some(format!("id={id},type=env,env={key}")),
             FileSource::External | FileSource::Content(_) => None,
         });
     let ssh = build.ssh.iter().map(|(id, path)| match path {

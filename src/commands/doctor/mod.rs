@@ -67,6 +67,9 @@ pub async fn doctor(arguments: DoctorArguments, settings: &Settings, output: &Ou
             }
         }
     }
+    for finding in &mut found.findings {
+        (finding.cause, finding.command) = (output.worded(&finding.cause), output.command(&finding.command));
+    }
     let findings = &found.findings;
     output.data(
         &arguments

@@ -223,6 +223,15 @@ pub async fn down(
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
+    if arguments.force && project.environment.shares_pool {
+        return Err(CliError::Usage {
+            message: format!(
+                "`--force` would delete pool `{}` with all its environments",
+                project.pool.name
+            ),
+            hint: Some("if you mean that, run `hoist --env '' hosts down --force`".to_owned()),
+        });
+    }
     if settings.dry_run {
         manage_hosts::needs_groups(project)?;
         let plan =

@@ -23,7 +23,7 @@ pub struct ToGlanceArguments {
 
 /// Stores the image and prints its id.
 pub async fn to_glance(arguments: ToGlanceArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = match project::load_with(&[], settings, output) {
+    let project = match project::load_with_images(&[], settings, output) {
         Err(CliError::NoFile { .. }) => None,
         loaded => Some(loaded?),
     };

@@ -9,8 +9,9 @@ use serde_json::Value;
 
 use super::questions::Questions;
 use super::{insertion, service, usage};
-use crate::cli::discovery::{self, ProjectFiles, read_bytes};
+use crate::cli::discovery::{self, ProjectFiles};
 use crate::cli::error::CliError;
+use crate::cli::fetch::{EnvFiles, read_bytes};
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
@@ -36,13 +37,19 @@ pub struct Content {
 impl ComposeFile {
     /// Reads the project's files. Without any, it prepares the text for the folder's Dockerfile.
     pub fn find(settings: &Settings, questions: &Questions<'_>, output: &Output) -> Result<Self, CliError> {
+        if settings.env.is_some() {
+            return Err(usage(
+                "`init` changes the file of all environments",
+                "run it without `--env` and `HOIST_ENV`",
+            ));
+        }
         let here = &settings.environment.directory;
-        let (found, new_text) = match discovery::find(settings) {
+        let (found, new_text) = match discovery::find(settings, &EnvFiles::default()) {
             Err(CliError::NoFile { directory }) => {
                 let mut with_file = settings.clone();
                 with_file.files = vec![directory.join("compose.yaml")];
                 (
-                    discovery::find(&with_file)?,
+                    discovery::find(&with_file, &EnvFiles::default())?,
                     Some(service::for_folder(&directory, questions, output)?),
                 )
             }
@@ -89,7 +96,7 @@ impl ComposeFile {
                 env_files_required: false,
                 ..Stages::default()
             },
-            read: &read_bytes,
+            read: &|path| EnvFiles::default().read(path),
         };
         request.files[0].1 = text.to_owned();
         let loaded = hoist_compose::load(&request);

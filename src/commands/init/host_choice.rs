@@ -123,7 +123,7 @@ fn load_group(pool: &Value) -> Result<Option<GroupProvider>, CliError> {
         profiles: Vec::new(),
         services: Vec::new(),
         stages: Stages::default(),
-        read: &crate::cli::discovery::read_bytes,
+        read: &crate::cli::fetch::read_bytes,
     };
     let findings = match hoist_compose::load(&request) {
         Ok(loaded) if loaded.refused.is_empty() => {

@@ -6,6 +6,7 @@ use clap::Args;
 use serde_json::{Map, Value, json};
 
 use crate::cli::error::CliError;
+use crate::cli::fetch::EnvFiles;
 use crate::cli::options::process::ProcessOptions;
 use crate::cli::project::ProjectTexts;
 use crate::cli::settings::Settings;
@@ -91,7 +92,7 @@ impl Overrides {
                 unused_left_out: false,
                 ..Stages::default()
             };
-            let defined = ProjectTexts::read(settings, output)?
+            let defined = ProjectTexts::read(EnvFiles::decrypting(&settings.environment), settings, output)?
                 .load(&[name.to_owned()], stages)?
                 .project
                 .volumes;

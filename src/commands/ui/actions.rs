@@ -66,7 +66,10 @@ impl CommandLine<'_> {
 
     /// Runs a command, and returns whether it has succeeded.
     async fn execute(&self, words: &str, dry_run: bool, text: &Transcript) -> bool {
-        let (mut settings, output) = (self.settings.clone(), output_to(text));
+        let (mut settings, output) = (
+            self.settings.clone(),
+            output_to(text).naming(self.settings.env.as_deref()),
+        );
         (settings.dry_run, settings.progress) = (dry_run, ProgressMode::Plain);
         let work = async {
             // With `-p`, some commands prefer the file, and others what this machine remembers.

@@ -41,11 +41,16 @@ pub fn mentions_secret(text: &str) -> bool {
 
 /// The texts that would reveal some secrets: each line, and the value of a line `NAME=VALUE`.
 #[doc(hidden)]
-pub struct SecretValues(Vec<String>);
+#[derive(Default)]
+pub struct SecretValues {
+    parts: Vec<String>,
+    /// Values of variables. They count at any length, but only as the whole value of a variable.
+    variables: Vec<String>,
+}
 
 impl SecretValues {
     /// Shorter texts occur by chance.
-    const SHORTEST: usize = 6;
+    pub const SHORTEST: usize = 6;
 
     /// Takes them from the contents of secrets.
     pub fn of<'a>(contents: impl IntoIterator<Item = &'a Vec<u8>>) -> Self {
@@ -60,25 +65,53 @@ impl SecretValues {
         }
         all.retain(|text| text.len() >= Self::SHORTEST);
         all.sort_by_key(|text| std::cmp::Reverse(text.len()));
-        SecretValues(all)
+        SecretValues {
+            parts: all,
+            variables: Vec::new(),
+        }
+    }
+
+    /// Returns the texts.
+    pub fn into_parts(self) -> Vec<String> {
+        self.parts
+    }
+
+    /// Adds the values of variables.
+    pub fn with_variables<'a>(mut self, values: impl IntoIterator<Item = &'a String>) -> Self {
+        self.variables.extend(values.into_iter().cloned());
+        let lines = self.variables.iter().flat_map(|value| value.lines());
+        self.parts
+            .extend(lines.filter(|line| line.len() >= Self::SHORTEST).map(str::to_owned));
+        self.parts.sort_by_key(|text| std::cmp::Reverse(text.len()));
+        self
+    }
+
+    /// Returns whether the value of an attribute has one of them.
+    pub fn are_in(&self, attribute: &str, text: &str) -> bool {
+        // A value with special characters is shown as JSON.
+        let json = |own: &String| Value::from(own.as_str()).to_string();
+        let is_variable = attribute.starts_with("environment.") || attribute.starts_with("build.args.");
+        self.parts
+            .iter()
+            .any(|own| text.contains(own) || text.contains(json(own).trim_matches('"')))
+            || is_variable && self.variables.iter().any(|own| own == text || json(own) == text)
     }
 
     /// Returns a text without them.
     pub fn hide(&self, text: &str) -> String {
-        self.0
+        self.parts
             .iter()
             .fold(text.to_owned(), |text, value| text.replace(value, "(hidden)"))
     }
 
     /// Hides both values of a difference if either has one of them.
     pub fn hide_in(&self, difference: &mut super::Difference) {
-        // A value with special characters is shown as JSON.
-        let has = |text: &String| {
-            self.0
-                .iter()
-                .any(|own| text.contains(own) || text.contains(Value::from(own.as_str()).to_string().trim_matches('"')))
-        };
-        if matches!(&difference.values, super::Values::Changed { old, new } if old.iter().chain(new).any(has)) {
+        let has = |text: &String| self.are_in(&difference.path, text);
+        // No revision says where the variables of a failed change came from.
+        let may_be_unknown = !self.variables.is_empty() && difference.path.starts_with("environment.");
+        if matches!(&difference.values, super::Values::Changed { old, new }
+            if old.iter().chain(new).any(has) || may_be_unknown && new.is_none())
+        {
             difference.values = super::Values::Hidden;
         }
     }

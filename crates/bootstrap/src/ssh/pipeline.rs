@@ -1,7 +1,7 @@
 //! Gives a CI pipeline what operators have in `~/.ssh`: aliases, users, host keys and a key.
 
 use std::io;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
@@ -40,16 +40,22 @@ impl ResolvedLogin {
 ///
 /// The files cannot be written, or a value cannot stand in them.
 pub fn activate(logins: &[ResolvedLogin], key: &Path, folder: &Path) -> io::Result<()> {
+    activate_all(logins.iter().map(|login| (login, key.to_owned())), folder)
+}
+
+/// Does the same as [`activate`] with a key for each login.
+#[doc(hidden)]
+pub fn activate_all<'a>(logins: impl Iterator<Item = (&'a ResolvedLogin, PathBuf)>, folder: &Path) -> io::Result<()> {
     let (file, known_hosts) = (folder.join("ssh-config"), folder.join("known-hosts"));
     let (mut blocks, mut known) = (String::new(), String::new());
-    for login in logins {
+    for (login, key) in logins {
         let path = |path: &Path| path.display().to_string().replace('%', "%%");
         for (name, value) in [
             ("Host", login.alias.clone()),
             ("HostName", login.address.replace('%', "%%")),
             ("Port", login.port.to_string()),
             ("User", login.user.clone()),
-            ("IdentityFile", path(key)),
+            ("IdentityFile", path(&key)),
             ("IdentitiesOnly", "yes".to_owned()),
             ("UserKnownHostsFile", path(&known_hosts)),
         ] {

@@ -3,7 +3,7 @@
 use super::attribute::{AdditionalKeys, Implementer, Object, Printed, Syntax, Type, extension, key, object};
 use super::syntax::{
     ANY_BUT_EMPTY, BOOLEAN, DISTINCT_OR_MAP, DRIVER_OPTIONS, LIST_OR_MAP, NOT_EMPTY, PLAIN, PLAIN_OR_ANY,
-    STRICT_INTEGER, TEXT, TEXT_OR_DISTINCT, TEXT_OR_INTEGER, TEXTS,
+    STRICT_INTEGER, TEXT, TEXT_OR_DISTINCT, TEXT_OR_INTEGER, TEXT_OR_LIST, TEXTS,
 };
 use super::{hosts, openstack, service};
 use Printed::{Always, AlwaysInJson, Never, Stated};
@@ -96,6 +96,7 @@ const SECRET: Object = object(&[
         .loaded_as(Type::StrictTextMap)
         .refused("secrets come from a file or the environment, not from a driver"),
     key("template_driver", TEXT).refused("Hoist does not process templates"),
+    extension("x-command", TEXT_OR_LIST).by(Implementer::Loader),
 ]);
 
 const CONFIG: Object = object(&[

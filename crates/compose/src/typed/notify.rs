@@ -7,7 +7,7 @@ use crate::model::{FileSource, Notify};
 use crate::source::Diagnostic;
 use crate::tree::Node;
 use crate::typed::read::{list, text};
-use crate::typed::resources::file_object;
+use crate::typed::resources::secret;
 
 /// Returns the entries of `notify`, and that of `heartbeat`.
 fn receivers(tree: &Node) -> (&[Node], Option<&Node>) {
@@ -32,7 +32,7 @@ pub fn read(tree: &Node, variables: &BTreeMap<String, String>, findings: &mut Fi
             let found = tree
                 .get("secrets")
                 .and_then(|all| all.get(&key))
-                .map(|own| file_object(own, variables).source);
+                .map(|own| secret(own, variables).source);
             found.filter(|own| *own != FileSource::External).or_else(|| {
                 let hint = "define it under the top-level `secrets:`, with `file` or `environment`".to_owned();
                 findings.error_hint(

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use super::read::{flag, optional_flag, text, text_map};
+use super::read::{flag, optional_flag, text, text_map, texts};
 use crate::model::{FileObject, FileSource, IpamPool, Network, Volume};
 use crate::tree::Node;
 
@@ -46,6 +46,15 @@ pub fn volume(node: &Node) -> Volume {
         shared: text(node, "x-shared").as_deref() == Some("true"),
         cinder: None,
     }
+}
+
+pub fn secret(node: &Node, variables: &BTreeMap<String, String>) -> FileObject {
+    let mut object = file_object(node, variables);
+    if let Some(command) = node.get("x-command").filter(|_| !object.external) {
+        let of_line = command.as_text().and_then(crate::values::words);
+        object.source = FileSource::Command(of_line.unwrap_or_else(|| texts(node, "x-command")));
+    }
+    object
 }
 
 pub fn file_object(node: &Node, variables: &BTreeMap<String, String>) -> FileObject {

@@ -57,6 +57,7 @@ pub fn down(
     options: DownOptions,
 ) -> BoxFuture<'_, Result<(), DeployError>> {
     Box::pin(async move {
+        let options = without_shared_hosts(&project, operator, &options);
         let flags = [
             ("--volumes", options.what.volumes),
             ("--remove-orphans", options.what.remove_orphans),
@@ -71,6 +72,23 @@ pub fn down(
         })
         .await
     })
+}
+
+fn without_shared_hosts(project: &Project, operator: &Operator, options: &DownOptions) -> DownOptions {
+    let environment = &project.environment;
+    if options.hosts && environment.shares_pool {
+        let message = format!(
+            "the hosts stay: pool `{}` is that of project `{}`",
+            project.pool.name, environment.base
+        );
+        operator
+            .events
+            .warn_with(message, "`hoist hosts down` removes them once no project runs there");
+    }
+    DownOptions {
+        hosts: options.hosts && !environment.shares_pool,
+        ..options.clone()
+    }
 }
 
 /// The hosts go after the pipeline, whose last stages need the cluster.
@@ -126,6 +144,7 @@ pub fn plan<'a>(
     options: &'a DownOptions,
 ) -> BoxFuture<'a, Result<Plan, DeployError>> {
     Box::pin(async move {
+        let options = &without_shared_hosts(project, operator, options);
         let planner = Down::new(project, options);
         let (mut plan, volumes) = match pipeline::dry_run(project, operator, &planner, &mut Plan::default()).await {
             Ok(planned) => (planned.plan, planned.sequence.shown_volumes),

@@ -8,16 +8,18 @@ use crate::lock::{self, Lock};
 use crate::operator::Operator;
 use crate::pipeline::{self, Command};
 use crate::pool::{self, Pool};
-use crate::state::contents::{Contents, in_cluster};
+use crate::state::contents::{Contents, in_cluster, withheld};
 use crate::state::digest_key;
 use crate::state::revisions::{self, Revisions};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
+use hoist_base::difference::confidential::SecretValues;
 use hoist_compose::model::DeployMode;
 use hoist_compose::model::{FileObject, FileReference, FileSource};
 use hoist_compose::{Project, Service};
 use hoist_engine::{ImageName, labels, observe};
 use hoist_plan::operations::revision::{
     self, AppliedService, DiffSection, Digests, FailedChange, ObjectNames, Obsolete, Redaction, Revision, Side,
+    encrypted,
 };
 use hoist_plan::swarm::runtime::{self, Runtime};
 use hoist_plan::{Intent, Plan};
@@ -33,7 +35,7 @@ impl History {
     /// Compares each revision but the first with the one before it. Hides values that may be secret.
     pub fn redacted_steps(&self, project: &Project) -> Vec<Result<RevisionComparison, DeployError>> {
         let compare = |(old, new): (&Revision, &Revision)| {
-            let sections = differences(&project.name, old.applied.side(), new.applied.side())?;
+            let sections = between(project, old, new, &self.revisions)?;
             let mut comparison = RevisionComparison {
                 old: old.clone(),
                 new: Some(new.clone()),
@@ -52,8 +54,9 @@ impl History {
     /// Hides values that may be secret.
     pub fn redact(&mut self, project: &Project) {
         let redaction = redaction(project, &self.revisions);
+        let values = SecretValues::default().with_variables(decrypted(project, &self.revisions));
         for change in &mut self.failed {
-            change.reason = redaction.reason(&change.reason);
+            change.reason = values.hide(&redaction.reason(&change.reason));
         }
     }
 }
@@ -152,14 +155,20 @@ pub fn compare<'a>(
         let old = find(project, &revisions, old.unwrap_or(last))?.clone();
         if let Some(new) = new {
             let new = find(project, &revisions, new)?.clone();
-            let sections = differences(&project.name, old.applied.side(), new.applied.side())?;
+            let sections = between(project, &old, &new, &revisions)?;
             return Ok(RevisionComparison {
                 old,
                 new: Some(new),
                 sections,
             });
         }
-        let sections = differences_to_file(project, operator, &old)?;
+        let mut sections = differences_to_file(project, operator, &old)?;
+        encrypted::hide(decrypted(project, &revisions), &mut sections);
+        if let Some(message) = withheld::not_compared(project) {
+            operator
+                .events
+                .warn_with(message, "`hoist plan` compares them on a terminal");
+        }
         Ok(RevisionComparison {
             old,
             new: None,
@@ -168,13 +177,30 @@ pub fn compare<'a>(
     })
 }
 
+fn decrypted<'a>(project: &'a Project, all: &'a [Revision]) -> impl Iterator<Item = &'a String> {
+    all.iter()
+        .flat_map(|own| &own.decrypted)
+        .chain(&project.encrypted.values)
+}
+
+fn between(
+    project: &Project,
+    old: &Revision,
+    new: &Revision,
+    all: &[Revision],
+) -> Result<Vec<DiffSection>, DeployError> {
+    let mut sections = differences(&project.name, old.applied.side(), new.applied.side())?;
+    encrypted::hide(decrypted(project, all), &mut sections);
+    Ok(sections)
+}
+
 /// Compares a revision with the Compose file.
 pub(super) fn differences_to_file(
     project: &Project,
     operator: &Operator,
     old: &Revision,
 ) -> Result<Vec<DiffSection>, DeployError> {
-    let (configs, secrets) = match contents_now(project, operator) {
+    let (configs, secrets) = match contents_now(&withheld::assuming(project, Some(old)), operator) {
         Ok(names) => names,
         Err(error) => {
             operator
@@ -183,7 +209,10 @@ pub(super) fn differences_to_file(
             (old.applied.configs.clone(), old.applied.secrets.clone())
         }
     };
-    let text = project.canonical.loadable_yaml();
+    let mut text = project.canonical.loadable_yaml();
+    if !project.encrypted.sealed_files.is_empty() {
+        text = encrypted::as_in(old, &text).unwrap_or(text);
+    }
     let file = Side {
         project: &text,
         services: None,
@@ -290,6 +319,9 @@ async fn former(
         recall_contents(&mut former, &usable);
         contents = in_cluster::lost(&former, &usable.applied, &pool.engines, dry_run).await?;
         revisions::check_files(&former, project, &contents, &operator.state, number)?;
+    }
+    if dry_run {
+        contents = contents.with_files(&withheld::assuming(&former, Some(revision)))?;
     }
     // The sources of bind mounts are not read, so the hosts keep what they have.
     let contents = contents.with_files(&former)?.with_sources(&former, false)?;

@@ -11,6 +11,8 @@ pub mod cp;
 pub mod debug;
 pub mod down;
 pub mod events;
+#[doc(hidden)]
+pub mod forward;
 pub mod history;
 pub mod host_images;
 pub mod in_service;
@@ -27,6 +29,8 @@ pub mod one_off;
 pub mod pki;
 pub mod plan_up;
 pub mod projects;
+#[doc(hidden)]
+pub mod promote;
 pub mod ps;
 pub mod read_state;
 pub mod rebalance;

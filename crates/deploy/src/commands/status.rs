@@ -264,6 +264,9 @@ impl Summary {
                     kind => vec![format!("{kind}.{}", section.name)],
                 });
                 self.differences = Some(Vec::from_iter(names.collect::<indexmap::IndexSet<String>>()));
+                let left_out = crate::state::contents::withheld::not_compared(project);
+                self.problems
+                    .extend(left_out.map(|cause| Problem::new(Severity::Note, "project", cause, "hoist plan")));
             }
             if revision
                 .applied

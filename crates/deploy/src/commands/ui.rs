@@ -192,7 +192,7 @@ fn for_other_project(mut problem: Problem, name: &str) -> Problem {
                 .command
                 .replacen("hoist", &format!("hoist -p {}", word(name)), 1)
         }
-        _ => problem.cause += "; run the command in the folder of that project",
+        _ => problem.cause += "; run the command in the folder of that project, with its `--env` if it has one",
     }
     problem
 }

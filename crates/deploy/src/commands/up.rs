@@ -81,6 +81,9 @@ impl Planner for FromFile<'_> {
     type Sequence = ();
 
     fn hosts(&self, project: &Project) -> Hosts {
+        if project.environment.is_guest {
+            return Hosts::AsTheyAre;
+        }
         let intent = self.intent;
         let replicas = selected(project, intent).filter_map(|service| {
             let of_file = service.deploy.replicas.filter(|_| !intent.keeps_definitions());

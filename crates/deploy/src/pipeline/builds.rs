@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::builders::Builders;
 use crate::error::DeployError;
 use crate::operator::Operator;
+use crate::session::promoted::Promoted;
 use crate::steps::builds::{self, per_platform};
 use hoist_compose::{Project, Service};
 use hoist_engine::{Engine, Engines, ImageName, Observation};
@@ -40,11 +41,15 @@ pub(super) async fn on_this_machine(
     operator: &Operator,
     builder: Option<&Engine>,
     intent: &Intent,
+    promoted: &Promoted,
 ) -> Result<Vec<ImageName>, DeployError> {
     if project.services.values().all(|service| service.build.is_none()) {
         return Ok(Vec::new());
     }
-    let mut observed = Observation::default();
+    let mut observed = Observation {
+        promoted: promoted.clone(),
+        ..Observation::default()
+    };
     if let Some(builder) = builder {
         observed
             .images
@@ -63,10 +68,12 @@ pub(super) async fn on_builders(
     operator: &Operator,
     engines: &Engines,
     intent: &Intent,
+    promoted: &Promoted,
 ) -> Result<(Builders, Vec<ImageName>), DeployError> {
     let found = Builders::find(project, operator, engines).await?;
     let observed = Observation {
         builds: found.all().collect(),
+        promoted: promoted.clone(),
         ..Observation::default()
     };
     let mut services = services(project, &observed, None, intent);

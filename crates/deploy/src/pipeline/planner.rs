@@ -11,6 +11,7 @@ use crate::pool::{Pool, PoolSurvey};
 use crate::session::Session;
 use crate::state::contents::Contents;
 use crate::steps::execute::execute;
+use crate::steps::images::promotion::Promotion;
 use hoist_compose::Project;
 use hoist_engine::Observation;
 use hoist_plan::operations::draining::Draining;
@@ -72,6 +73,12 @@ pub trait Planner: Sync {
     /// Returns whether images may come from the operator's engine.
     fn sends_images(&self) -> bool {
         self.intent().is_some()
+    }
+
+    /// Returns the images of another environment that the command deploys.
+    #[doc(hidden)]
+    fn promotion(&self) -> Option<&Promotion> {
+        None
     }
 
     fn contents(&self, project: &Project) -> Result<Contents, DeployError> {

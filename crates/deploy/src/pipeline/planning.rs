@@ -74,7 +74,10 @@ impl Command<'_> {
         observed: &Observation,
     ) -> Result<Planned<P::Sequence>, DeployError> {
         let volumes = match planner.intent() {
-            Some(intent) => Box::pin(VolumeChanges::plan(session, observed, intent)).await?,
+            Some(intent) => {
+                Box::pin(super::environments::check_data(session, observed, intent)).await?;
+                Box::pin(VolumeChanges::plan(session, observed, intent)).await?
+            }
             None => VolumeChanges::default(),
         };
         let mut after_volumes = Cow::Borrowed(observed);

@@ -11,6 +11,7 @@ use crate::pool::lost_data;
 use crate::pool::settings::settings;
 use crate::pool::{self, Pool, PoolSurvey};
 use crate::session::Session;
+use crate::session::promoted::{self, Promoted};
 use crate::state::brought_images::ImagesBefore;
 use crate::state::contents::Contents;
 use crate::state::known_projects;
@@ -111,7 +112,12 @@ impl Command<'_> {
             builder,
         } = survey;
         let (project, intent) = (self.project, planner.intent());
-        run.deployed_builds = match (&surveyed, intent) {
+        run.promoted = match (planner.promotion(), intent) {
+            (Some(promotion), _) => promotion.as_at_source(),
+            (None, Some(intent)) => promoted::before_builds(project, self.operator, surveyed.as_ref(), intent).await,
+            (None, None) => Promoted::new(),
+        };
+        run.deployed_builds = match (&surveyed, intent.filter(|_| run.promoted.is_empty())) {
             // Otherwise the host that has an image may be about to go.
             (Some(survey), Some(intent)) if survey.is_settled(intent.has(|options| options.replace_hosts)) => {
                 Box::pin(deployed::find(
@@ -159,6 +165,11 @@ impl Command<'_> {
         session.providers = surveyed.as_ref().map(|survey| Arc::clone(&survey.providers));
         session.survey = surveyed;
         session.is_dry_run = run.is_dry_run();
+        if let Some(promotion) = planner.promotion() {
+            let context = session.step_context();
+            let copying = Box::pin(promotion.bring(&context, run.is_dry_run()));
+            session.promotion = Some(self.operator.events.phase("copy images", copying).await?);
+        }
         if let Some(intent) = intent {
             session = Box::pin(self.prepare_images(run, session, intent)).await?;
         }
@@ -174,7 +185,7 @@ impl Command<'_> {
         let Some(intent) = intent.filter(|_| !run.is_dry_run() && run.deployed_builds.is_none()) else {
             return Ok(Vec::new());
         };
-        let building = builds::on_this_machine(self.project, self.operator, builder, intent);
+        let building = builds::on_this_machine(self.project, self.operator, builder, intent, &run.promoted);
         self.operator.events.phase("build images", building).await
     }
 
@@ -224,11 +235,11 @@ impl Command<'_> {
         }
         let before = ImagesBefore::list(project, engines).await;
         run.images_before.get_or_insert(before);
-        let (builders, built) = builds::on_builders(project, operator, engines, intent).await?;
+        let (builders, built) = builds::on_builders(project, operator, engines, intent, &run.promoted).await?;
         run.built.extend(built);
         let pulling = session
             .with_images(builders.with(run.deployed_builds.take()), intent)
-            .with_pull_policies(intent);
+            .with_pull_policies(intent, &run.promoted);
         operator.events.phase("apply pull policies", pulling).await
     }
 

@@ -9,6 +9,7 @@ use futures_util::future::try_join_all;
 use jiff::Timestamp;
 
 use super::Session;
+use super::promoted::Promoted;
 use crate::error::{DeployError, StepError};
 use crate::steps::images::{glance, missing, origin, pull};
 use hoist_compose::model::{PullPolicy, Service};
@@ -20,15 +21,19 @@ use hoist_plan::resources::images;
 impl Session {
     /// Pulls the images with the policy `always` or an interval that has passed, and checks that
     /// those with `never` exist.
-    pub(crate) async fn with_pull_policies(mut self, intent: &Intent) -> Result<Self, DeployError> {
+    pub(crate) async fn with_pull_policies(
+        mut self,
+        intent: &Intent,
+        promoted: &Promoted,
+    ) -> Result<Self, DeployError> {
         let Some(options) = intent.up() else { return Ok(self) };
         let project = &Arc::clone(&self.project);
         for service in project.services.values() {
             let is_built = images::source(project, service).build.is_some() && !options.images.no_build;
-            if is_built || !intent.involves(project, service) {
+            let image = images::name(project, service);
+            if is_built || promoted.contains_key(&image) || !intent.involves(project, service) {
                 continue;
             }
-            let image = images::name(project, service);
             let policy = options.images.policy_of(service);
             let exact = if policy == PullPolicy::Never {
                 self.require(service, &image).await.map(|()| None)

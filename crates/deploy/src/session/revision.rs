@@ -11,7 +11,7 @@ use hoist_engine::Observation;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
 use hoist_plan::operations::in_service;
-use hoist_plan::operations::revision::{self, Revision};
+use hoist_plan::operations::revision::{self, Revision, encrypted};
 
 impl Session {
     /// Stores the deployed state as a revision, unless it equals the last one. If that fails, only
@@ -31,8 +31,9 @@ impl Session {
         let keep = async {
             let revisions = self.revisions();
             if changes == 0 {
-                let last = revisions.last_services(observed).await;
-                let is_stored = matches!(&last, Ok(Some(services)) if *services == revision::running(observed));
+                let last = revisions.last(observed).await;
+                let is_stored = matches!(&last, Ok(Some(last)) if last.applied.services == revision::running(observed)
+                    && self.has_origins_of(last, observed));
                 if is_stored && observed.revisions.len() <= KEPT {
                     return Ok(());
                 }
@@ -47,6 +48,13 @@ impl Session {
             self.try_to_keep(command, observed, verified, taken).await
         };
         self.warn_if_not_stored(keep.await);
+    }
+
+    /// The same images can become promoted ones, and the same values encrypted ones.
+    fn has_origins_of(&self, last: &Revision, observed: &Observation) -> bool {
+        let unmarked = self.project.encrypted.values.difference(&last.decrypted);
+        self.promoted_now(observed).is_none_or(|now| now == last.promoted)
+            && !encrypted::among(unmarked, &last.applied.project).is_ok_and(|found| !found.is_empty())
     }
 
     /// Returns the services that run with another definition than the last revision has.
@@ -131,10 +139,15 @@ impl Session {
         let is_taken = |service: &Service| taken.contains(&service.name);
         let applied = revision::applied_with(project, services, self.digests(), &all, &is_taken).map_err(unusable)?;
         let before = last.map(|last| last.as_seen_from(project, &applied.project));
-        if before.as_ref() == Some(&applied) || applied.services.is_empty() {
+        let is_same = before.as_ref() == Some(&applied) && last.is_some_and(|last| self.has_origins_of(last, observed));
+        if is_same || applied.services.is_empty() {
             return revisions.drop_old(all).await;
         }
         let changed = applied.changed_since(&before.unwrap_or_default()).map_err(unusable)?;
+        let decrypted = all
+            .iter()
+            .flat_map(|own| &own.decrypted)
+            .chain(&project.encrypted.values);
         let revision = Revision {
             number: last.map_or(0, |last| last.number) + 1,
             at: jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
@@ -144,6 +157,10 @@ impl Session {
             files: project.files.iter().map(|file| file.display().to_string()).collect(),
             directory: project.directory.display().to_string(),
             changed,
+            promoted: self
+                .promoted_now(observed)
+                .unwrap_or_else(|| super::promoted::as_before(&applied, &all)),
+            decrypted: encrypted::among(decrypted, &applied.project).map_err(unusable)?,
             applied,
         };
         let sources = Box::pin(self.sources_digest(observed, &revision.applied)).await;

@@ -86,8 +86,12 @@ impl Session {
             let (name, image) = (&service.name, images::name(project, service));
             let is_own = |found: &&ObservedService| found.labels.get(labels::SERVICE) == Some(name);
             let is_built = options.build || options.policy_of(service) == hoist_compose::model::PullPolicy::Build;
-            let message = if service.build.is_some() {
-                (!is_built && self.is_current(service, observed).await == Some(false)).then(|| {
+            let message = if observed.promoted.contains_key(&image) {
+                let may_surprise =
+                    self.promotion.is_none() && (service.build.is_some() || service.pull_policy.is_some());
+                may_surprise.then(|| format!("image `{image}` stays as it was promoted"))
+            } else if service.build.is_some() {
+                (!is_built && !options.no_build && self.is_current(service, observed).await == Some(false)).then(|| {
                     format!(
                         "image `{image}` is older than its build context; use `--build`, or run `hoist build {name}`"
                     )

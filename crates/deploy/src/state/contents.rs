@@ -6,6 +6,8 @@ pub mod bind_sources;
 pub mod in_cluster;
 mod receivers;
 pub(crate) mod routes;
+#[doc(hidden)]
+pub mod withheld;
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::PathBuf;
@@ -16,7 +18,7 @@ use sha2::Sha256;
 use crate::error::DeployError;
 use hoist_base::difference::confidential::SecretValues;
 use hoist_compose::Project;
-use hoist_compose::model::{FileObject, FileSource};
+use hoist_compose::model::{Encrypted, FileObject, FileSource};
 use hoist_plan::{ObjectKind, digest};
 
 /// The contents of configs and secrets, with their keyed digests.
@@ -55,16 +57,33 @@ impl Contents {
 
     /// Reads those contents of a project that are still missing.
     pub(crate) fn with_files(mut self, project: &Project) -> Result<Contents, DeployError> {
+        let assumed = |kind, key: &str| {
+            project
+                .encrypted
+                .assumed
+                .as_ref()?
+                .get(&withheld::key_of(kind, key))
+                .cloned()
+        };
         for (kind, key, object) in used(project) {
             let word = if kind == ObjectKind::Config { "config" } else { "secret" };
-            if !self.has(kind, key)
+            if let Some(digest) = assumed(kind, key) {
+                let all = if kind == ObjectKind::Config {
+                    &mut self.config_digests
+                } else {
+                    &mut self.secret_digests
+                };
+                all.entry(key.clone()).or_insert(digest);
+            } else if !self.has(kind, key)
                 && let Some(content) = content_of(word, key, object)?
             {
                 self.insert(kind, key, content);
             }
         }
         for secret in routes::all(project) {
-            if !self.has(ObjectKind::Secret, &secret.key) {
+            if let Some(digest) = assumed(ObjectKind::Secret, &secret.key) {
+                self.secret_digests.entry(secret.key).or_insert(digest);
+            } else if !self.has(ObjectKind::Secret, &secret.key) {
                 self.insert(ObjectKind::Secret, &secret.key, secret.content()?);
             }
         }
@@ -98,7 +117,12 @@ impl Contents {
 
     /// Returns whether a content is known, or at least its digest.
     pub(crate) fn has(&self, kind: ObjectKind, key: &str) -> bool {
-        self.get(kind, key).is_some() || (kind == ObjectKind::Secret && self.secret_digests.contains_key(key))
+        let digests = if kind == ObjectKind::Config {
+            &self.config_digests
+        } else {
+            &self.secret_digests
+        };
+        self.get(kind, key).is_some() || digests.contains_key(key)
     }
 
     /// Returns the key of a content that `Contents::with_files` would read.
@@ -156,6 +180,19 @@ fn used(project: &Project) -> impl Iterator<Item = (ObjectKind, &String, &FileOb
     })
 }
 
+/// Returns whether only a command or `sops` has the content.
+#[doc(hidden)]
+pub fn is_withheld(source: &FileSource) -> bool {
+    match source {
+        FileSource::Command(_) => true,
+        FileSource::File(path) => hoist_base::sops::is_encrypted(path),
+        FileSource::Content(text) | FileSource::Environment { value: Some(text), .. } => {
+            text.contains(Encrypted::PLACEHOLDER)
+        }
+        _ => false,
+    }
+}
+
 /// Reads a config or secret; `None` if it is external.
 pub(crate) fn content_of(kind: &'static str, key: &str, object: &FileObject) -> Result<Option<Vec<u8>>, DeployError> {
     let fail = |reason: String| DeployError::Content {
@@ -163,7 +200,14 @@ pub(crate) fn content_of(kind: &'static str, key: &str, object: &FileObject) -> 
         key: key.to_owned(),
         reason,
     };
+    // A config may be meant to stay encrypted.
+    let is_read_as_it_is = kind == "config" && matches!(object.source, FileSource::File(_));
+    let not_fetched =
+        || fail("it needs a command or `sops`, which Hoist runs only to deploy the Compose file".to_owned());
     match &object.source {
+        FileSource::Command(_) => Err(not_fetched()),
+        source if !is_read_as_it_is && is_withheld(source) => Err(not_fetched()),
+        FileSource::Fetched(content) => Ok(Some(content.clone())),
         FileSource::External => Ok(None),
         FileSource::File(path) => std::fs::read(path)
             .map(Some)

@@ -15,8 +15,11 @@ pub(crate) const WITH_CERTIFICATES: u32 = 2;
 pub(crate) const WITH_JOBS: u32 = 3;
 /// The format of a pool with `x-pool.address`. Older versions would set up its ingress and firewall without it.
 pub(crate) const WITH_ADDRESS: u32 = 6;
+/// The format of a pool whose revisions have promoted images, decrypted values or `x-command`. Older versions
+/// would replace the first, show the second, and fail to load the third.
+pub(crate) const WITH_ORIGINS: u32 = 7;
 /// The newest format that this version reads and writes.
-const KNOWN: u32 = WITH_ADDRESS;
+const KNOWN: u32 = WITH_ORIGINS;
 
 /// Keeps older versions from changing the pool. They would remove its controller or certificates.
 pub(crate) async fn raise(manager: &Engine, format: u32) -> Result<(), EngineError> {

@@ -16,6 +16,7 @@ use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 
 pub(crate) use failed::result_of;
+pub(crate) use load::of_text;
 pub use load::{check_files, load};
 
 use crate::error::DeployError;
@@ -140,6 +141,10 @@ impl Revisions {
         let content = compressed(revision).map_err(|error| self.unreadable(revision.number, &error))?;
         match &self.storage {
             Storage::Cluster(manager) => {
+                let has_command = revision.applied.project.contains("\n    x-command:");
+                if has_command || !revision.promoted.is_empty() || !revision.decrypted.is_empty() {
+                    super::format::raise(manager, super::format::WITH_ORIGINS).await?;
+                }
                 let names: Vec<&str> = objects(&revision.applied).collect();
                 let mut labels = BTreeMap::from([
                     (labels::REVISION.to_owned(), self.project.clone()),
@@ -361,6 +366,8 @@ mod tests {
             files: vec!["compose.yaml".to_owned()],
             directory: "/shop".to_owned(),
             changed: vec!["web".to_owned()],
+            promoted: [].into(),
+            decrypted: [].into(),
             applied: Applied {
                 project: "name: shop\n".to_owned(),
                 ..Applied::default()

@@ -11,6 +11,8 @@ pub(crate) mod keepers;
 pub(crate) mod of_system;
 pub(crate) mod origin;
 pub(crate) mod private;
+#[doc(hidden)]
+pub mod promotion;
 pub mod pruning;
 
 use futures_util::future::{join_all, try_join_all};

@@ -110,6 +110,9 @@ pub const STOPPED: &str = "dev.hoist.stopped";
 pub const HOLDS_VOLUME: &str = "dev.hoist.holds-volume";
 /// On a [keeper](crate::keepers): its image, as a Swarm service names it.
 pub const KEEPS_IMAGE: &str = "dev.hoist.keeps-image";
+/// On the helper of `hoist forward`: the name of the container whose network it shares.
+#[doc(hidden)]
+pub const FORWARDS_TO: &str = "dev.hoist.forwards-to";
 /// On a volume that `hoist restore` has created: the id of the backup.
 pub const RESTORED_FROM: &str = "dev.hoist.restored-from";
 /// On a config that exists while `hoist restore` writes a volume: the volume.

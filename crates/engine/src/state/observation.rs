@@ -71,6 +71,10 @@ pub struct Observation {
     /// The images that this command has pulled already. In a cluster, each value has the current
     /// digest.
     pub pulled: BTreeMap<ImageName, ImageName>,
+    /// The exact images that come from another environment, by their name in the Compose file.
+    pub promoted: BTreeMap<ImageName, ImageName>,
+    /// The values of the last revision that come from encrypted files.
+    pub decrypted: BTreeSet<String>,
     /// The images with `x-build` on a pool, by their name in the Compose file.
     pub builds: BTreeMap<ImageName, ObservedBuild>,
     /// The sources of bind mounts that Hoist copies to hosts, by their path in the project folder.

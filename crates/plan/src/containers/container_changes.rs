@@ -51,7 +51,7 @@ pub(crate) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) -> Result<(
     let container = |number: u64, host: &str| {
         let mut planned =
             container_spec::container(builder.project(), service, number, host, must_be, digests, &standing);
-        if let Some(exact) = builder.intent().exact_image(&service.name) {
+        if let Some(exact) = builder.exact_image(&service.name) {
             // Set after the digest, which uses the image name.
             planned.body.image = Some(exact.to_string());
         }

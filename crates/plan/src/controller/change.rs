@@ -24,22 +24,32 @@ pub struct ControllerPlan {
 pub(crate) fn settle(builder: &mut PlanBuilder<'_>) {
     let (project, observed, intent) = (builder.project(), builder.observed(), builder.intent());
     let (mut after, mut leaving) = (builder.after_removals(), BTreeSet::new());
-    let content = builder.situation().secrets.get(RECEIVERS);
+    let environment = &project.environment;
+    let inherits = environment.inherits("notify") && environment.inherits("heartbeat");
+    // The receivers of a pool hear of all its projects. An environment that comes first stores them for its base.
+    let leaves_them = inherits && environment.is_guest;
+    let owner = if inherits && !leaves_them {
+        &environment.base
+    } else {
+        &project.name
+    };
+    let content = builder.situation().secrets.get(RECEIVERS).filter(|_| !leaves_them);
     // Only `up` reads the URLs.
-    let is_known = content.is_some() || project.notify == Default::default();
+    let is_known = content.is_some() || leaves_them || project.notify == Default::default();
     if is_known && intent.up().is_some() && !intent.keeps_definitions() {
-        let own = observed
-            .unattended
-            .receivers
-            .iter()
-            .filter(|found| found.labels.get(labels::NOTIFY) == Some(&project.name));
+        let own = observed.unattended.receivers.iter().filter(|found| {
+            found
+                .labels
+                .get(labels::NOTIFY)
+                .is_some_and(|of| of == owner || *of == project.name)
+        });
         leaving.extend(own.map(|found| found.name.clone()));
         if let Some(content) = content {
             let image = &project.pool.ingress.controller_image;
-            let name = format!("{}{:.12}", alerts::PREFIX, digest::of(&(&project.name, content, image)));
+            let name = format!("{}{:.12}", alerts::PREFIX, digest::of(&(owner, content, image)));
             if !leaving.remove(&name) {
                 // Without the label of the project, it outlives `down`, as the hosts do.
-                let mut labels = BTreeMap::from([(labels::NOTIFY.to_owned(), project.name.clone())]);
+                let mut labels = BTreeMap::from([(labels::NOTIFY.to_owned(), owner.clone())]);
                 labels.extend(image.clone().map(|image| (labels::CONTROLLER_IMAGE.to_owned(), image)));
                 let object = ObjectPlan {
                     kind: ObjectKind::Secret,

@@ -5,6 +5,8 @@
 //! the content of a secret. `deploy` stores revisions.
 
 mod difference;
+#[doc(hidden)]
+pub mod encrypted;
 mod failed;
 mod other_folder;
 mod prune;
@@ -50,6 +52,12 @@ pub struct Revision {
     pub directory: String,
     /// The services that differ from the previous revision.
     pub changed: Vec<String>,
+    /// The exact images that come from another environment, by their name in the file.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub promoted: BTreeMap<String, String>,
+    /// The values in the project that come from encrypted files. No command shows them.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub decrypted: BTreeSet<String>,
     #[serde(flatten)]
     pub applied: Applied,
 }

@@ -160,7 +160,7 @@ fn image(builder: &PlanBuilder<'_>, workload: &Workload<'_>) -> Option<RequiredI
     let image = images::name(builder.project(), service);
     let mut steps = builder.steps();
     let unbuilt = steps.any(|step| matches!(&step.action, Action::BuildImage { image: built, .. } if *built == image));
-    if unbuilt || service.glance_image().is_some() || builder.intent().exact_image(&service.name).is_some() {
+    if unbuilt || service.glance_image().is_some() || builder.exact_image(&service.name).is_some() {
         return None;
     }
     let id = images::local_image_id(observed, builder.situation().builder, service, &image);

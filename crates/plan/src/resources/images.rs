@@ -76,7 +76,7 @@ pub fn to_build<'a>(
             let name = name(project, service);
             let wanted =
                 options.build || options.policy_of(service) == PullPolicy::Build || !is_built(observed, builder, &name);
-            wanted && seen.insert(name)
+            wanted && !observed.promoted.contains_key(&name) && seen.insert(name)
         })
         .collect()
 }

@@ -169,6 +169,10 @@ pub fn deployments() -> Vec<Sample> {
             hint: "start the builder, or choose another one with `--on` or `x-build.on`"
         },
         OtherProjectLocked { project: "blog".into() },
+        Environment {
+            message: "project `shop-staging` is not deployed".into(),
+            hint: "run `hoist --env staging up` first".into()
+        },
         NewerFormat {
             place: "the pool",
             format: "2".into()

@@ -105,11 +105,21 @@ impl Credentials {
     ///
     /// A file cannot be written.
     pub fn activate(&self, state: &Path) -> io::Result<()> {
-        let folder = state.join("pools").join(&self.pool);
-        for (name, text) in &self.files {
-            private_file::write(&folder.join(name), text)?;
+        Credentials::activate_all(std::slice::from_ref(self), state)
+    }
+
+    /// Does the same as [`Self::activate`] for several pools.
+    #[doc(hidden)]
+    pub fn activate_all(all: &[Credentials], state: &Path) -> io::Result<()> {
+        let mut logins = Vec::new();
+        for own in all {
+            let folder = state.join("pools").join(&own.pool);
+            for (name, text) in &own.files {
+                private_file::write(&folder.join(name), text)?;
+            }
+            logins.extend(own.logins.iter().map(|login| (login, folder.join(SSH_KEY))));
         }
-        pipeline::activate(&self.logins, &folder.join(SSH_KEY), state)
+        pipeline::activate_all(logins.into_iter(), state)
     }
 }
 

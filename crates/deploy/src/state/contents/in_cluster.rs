@@ -47,9 +47,10 @@ pub(crate) async fn lost(
         return Ok(contents);
     };
     let is_lost = |source: &FileSource| match source {
+        _ if super::is_withheld(source) => true,
         FileSource::File(path) => !path.exists(),
         FileSource::Environment { value, .. } => value.is_none(),
-        FileSource::External | FileSource::Content(_) => false,
+        _ => false,
     };
     let label = format!("{}={}", labels::PROJECT, former.name);
     for (key, name) in &applied.configs {

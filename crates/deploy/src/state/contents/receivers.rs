@@ -27,7 +27,14 @@ fn url(key: String, source: &FileSource) -> Result<String, DeployError> {
 
 impl Contents {
     pub(crate) fn with_receivers(mut self, project: &Project) -> Result<Contents, DeployError> {
-        if project.notify == Notify::default() || project.hosts.is_empty() {
+        let mut sources = project
+            .notify
+            .webhooks
+            .iter()
+            .map(|(own, _)| own)
+            .chain(&project.notify.heartbeat);
+        let is_not_compared = project.encrypted.assumed.is_some() && sources.any(super::is_withheld);
+        if is_not_compared || project.notify == Notify::default() || project.hosts.is_empty() {
             return Ok(self);
         }
         let webhooks = project

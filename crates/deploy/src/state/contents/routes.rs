@@ -99,7 +99,11 @@ impl<'a> RouteSecret<'a> {
                 }
             )
         );
-        is_unset || self.files().iter().any(|path| !path.exists())
+        is_unset || self.is_withheld() || self.files().iter().any(|path| !path.exists())
+    }
+
+    pub(super) fn is_withheld(&self) -> bool {
+        matches!(self.source, Source::Users(_, object) if super::is_withheld(&object.source))
     }
 
     /// Returns whether `x-pool` names the content.

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 
 use crate::error::DeployError;
 use crate::state::contents::Contents;
+use crate::state::contents::is_withheld;
 use crate::state::contents::routes;
 use hoist_compose::model::{FileSource, MountKind};
 use hoist_compose::reserved_labels::is_reserved;
@@ -17,13 +18,10 @@ use hoist_plan::ObjectKind;
 use hoist_plan::operations::revision::Revision;
 use hoist_plan::resources::project_files;
 
-/// Loads the project of a revision, with the hosts of the current Compose file.
-pub fn load(project: &Project, revision: &Revision) -> Result<Project, DeployError> {
+/// Loads a canonical project that stands for the revision with this number.
+pub(crate) fn of_text(project: &Project, text: String, number: u64) -> Result<Project, DeployError> {
     let request = LoadRequest {
-        files: vec![(
-            PathBuf::from(format!("revision {}", revision.number)),
-            revision.applied.project.clone(),
-        )],
+        files: vec![(PathBuf::from(format!("revision {number}")), text)],
         directory: project.directory.clone(),
         name: Some(project.name.clone()),
         environment: BTreeMap::new(),
@@ -39,23 +37,32 @@ pub fn load(project: &Project, revision: &Revision) -> Result<Project, DeployErr
         let messages: Vec<&str> = found.iter().map(|finding| finding.message.as_str()).collect();
         DeployError::Content {
             kind: "revision",
-            key: revision.number.to_string(),
+            key: number.to_string(),
             reason: messages.join("; "),
         }
     })?;
-    let mut former = loaded.project;
+    Ok(loaded.project)
+}
+
+/// Loads the project of a revision, with the hosts of the current Compose file.
+pub fn load(project: &Project, revision: &Revision) -> Result<Project, DeployError> {
+    let mut former = of_text(project, revision.applied.project.clone(), revision.number)?;
+    former.encrypted.values = &revision.decrypted | &project.encrypted.values;
+    former.environment.known.clone_from(&project.environment.known);
     former.files = project.files.clone();
     former.hosts.clone_from(&project.hosts);
     former.hosts_part.clone_from(&project.hosts_part);
     former.pool = project.pool.clone();
     former.openstack.clone_from(&project.openstack);
-    // Revisions do not store the values of environment variables.
+    // Revisions do not store the values of secrets, and their commands never run.
     for (all, now) in [
         (&mut former.configs, &project.configs),
         (&mut former.secrets, &project.secrets),
     ] {
         for (key, object) in all.iter_mut() {
-            if let (FileSource::Environment { .. }, Some(now)) = (&object.source, now.get(key)) {
+            if let Some(now) = now.get(key)
+                && (matches!(object.source, FileSource::Environment { .. }) || is_withheld(&object.source))
+            {
                 object.source.clone_from(&now.source);
             }
         }

@@ -39,6 +39,9 @@ pub(crate) fn plan(builder: &mut PlanBuilder<'_>, service: &Service, one_off: &O
         digests,
         &BTreeMap::new(),
     );
+    if let Some(exact) = builder.exact_image(&service.name) {
+        planned.body.image = Some(exact.to_string());
+    }
     mark(&mut planned, one_off);
     provisions::provide(builder, service, std::slice::from_ref(&planned), &BTreeMap::new())?;
     dependencies::await_conditions(builder, service, true);

@@ -39,7 +39,7 @@ pub(super) fn provide(
             provide_volume(builder, key, host)?;
         }
     }
-    if let Some(exact) = builder.intent().exact_image(&service.name).cloned() {
+    if let Some(exact) = builder.exact_image(&service.name).cloned() {
         provide_exact(builder, service, exact, hosts);
         return Ok(());
     }
@@ -109,7 +109,8 @@ fn provide_exact(builder: &mut PlanBuilder<'_>, service: &Service, exact: ImageN
         .filter(|host| !has_image(observed, host, &exact))
         .collect();
     if !hosts_without_image.is_empty() {
-        builder.provide_image(service, exact, hosts_without_image, "previous version");
+        let origin = builder.origin_of(&exact);
+        builder.provide_image(service, exact, hosts_without_image, origin);
     }
 }
 

@@ -284,7 +284,7 @@ fn image_difference(
 ) -> Option<Difference> {
     let images = builder.observed().images.get(&found.host);
     let id_of = |name: &ImageName| Some(images?.get(name)?.id.clone());
-    let wanted = match builder.intent().exact_image(&planned.service) {
+    let wanted = match builder.exact_image(&planned.service) {
         // An engine without the image gets it in an earlier step.
         Some(exact) => Some(id_of(exact).unwrap_or_else(|| exact.to_string())),
         None => {

@@ -49,6 +49,8 @@ fn revision(applied: Applied) -> Revision {
         files: Vec::new(),
         directory: String::new(),
         changed: Vec::new(),
+        promoted: [].into(),
+        decrypted: [].into(),
         applied,
     }
 }

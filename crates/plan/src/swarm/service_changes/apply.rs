@@ -36,7 +36,7 @@ pub(super) fn apply(builder: &mut PlanBuilder<'_>, placed: &PlacedService<'_>, o
     placed.pin(builder, &mut definition.spec);
 
     let image = images::name(project, service);
-    let exact = (builder.intent().exact_image(&service.name)).or(situation.observed.pulled.get(&image));
+    let exact = (builder.exact_image(&service.name)).or(situation.observed.pulled.get(&image));
     let image_id = (exact.map(ImageName::to_string))
         .or_else(|| images::local_image_id(situation.observed, situation.builder, service, &image));
     let reference =

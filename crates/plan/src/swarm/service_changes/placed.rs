@@ -181,7 +181,7 @@ impl<'a> PlacedService<'a> {
         let hosts = self.fitting.iter().map(|node| node.host_name().to_owned());
         let hosts = images::hosts_without_image(builder.observed(), exact, exact.as_str(), hosts);
         if !hosts.is_empty() {
-            builder.provide_image(self.service, exact.clone(), hosts, "previous version");
+            builder.provide_image(self.service, exact.clone(), hosts, builder.origin_of(exact));
         }
     }
 

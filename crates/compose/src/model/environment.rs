@@ -1,0 +1,41 @@
+//! Defines how a project relates to the other deployments of the same files.
+
+/// A deployment such as `staging`. The default stands for a project without `--env`.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Environment {
+    /// The value of `--env`.
+    pub name: Option<String>,
+    /// With a name: the project of the same files without it.
+    pub base: String,
+    /// Whether it runs on the pool of that project.
+    pub shares_pool: bool,
+    /// The keys of `x-pool` that its own file has.
+    pub states: Vec<String>,
+    /// The environments that have files. The caller of the loader lists them.
+    pub known: Vec<String>,
+    /// Whether other projects use the shared pool, which then stays as it is. Only the pool can tell.
+    pub is_guest: bool,
+}
+
+impl Environment {
+    /// The top-level key that keeps the first four fields in stored files.
+    pub(crate) const KEY: &str = "x-hoist-environment";
+
+    /// Returns whether it merely inherits a key of `x-pool` for a shared pool.
+    pub fn inherits(&self, key: &str) -> bool {
+        self.shares_pool && self.states.iter().all(|own| own != key)
+    }
+}
+
+impl super::Project {
+    /// Returns whether a project is another environment of the same files.
+    #[doc(hidden)]
+    pub fn is_sibling(&self, other: &str) -> bool {
+        let Environment { name, base, known, .. } = &self.environment;
+        match name {
+            // This machine may lack the files of the other one.
+            Some(_) => other != self.name && (other == base || other.starts_with(&format!("{base}-"))),
+            None => known.iter().any(|name| other == format!("{}-{name}", self.name)),
+        }
+    }
+}

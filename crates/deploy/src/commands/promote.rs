@@ -1,0 +1,259 @@
+//! Runs `promote`: deploys a file with the images that another environment runs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::future::LocalBoxFuture;
+
+use super::up::FromFile;
+use crate::error::DeployError;
+use crate::operator::Operator;
+use crate::pipeline::{self, Command, Hosts, Planned, Planner};
+use crate::pool::{self, Pool};
+use crate::session::{Session, until_hosts_answer};
+use crate::state::contents::Contents;
+use crate::state::revisions::{self, Revisions};
+use crate::steps::images::promotion::{self, PromotedImage, Promotion};
+use hoist_compose::Project;
+use hoist_engine::{ImageName, Observation, observe};
+use hoist_plan::operations::revision::{self, AppliedService};
+use hoist_plan::resources::images::{self, ImageOptions};
+use hoist_plan::{Intent, Note, Plan, UpOptions};
+
+/// A promotion whose images are chosen, so that the plan and the change have the same ones.
+pub struct Promote {
+    images: Promotion,
+    intent: Intent,
+    words: String,
+    notes: Vec<String>,
+    /// Keeps the connections to the hosts that have the images.
+    source: Pool,
+}
+
+/// Returns the command that deploys an environment, whichever one the present command is for.
+fn up_of(project: &Project) -> String {
+    format!("hoist --env {} up", project.environment.name.as_deref().unwrap_or("''"))
+}
+
+impl Promote {
+    /// Reads what `from` runs, and matches it with the services of `to`.
+    pub fn prepare<'a>(
+        from: &'a Project,
+        to: &'a Project,
+        operator: &'a Operator,
+    ) -> LocalBoxFuture<'a, Result<Promote, DeployError>> {
+        Box::pin(async move {
+            let refuse = |what: &str| DeployError::Environment {
+                message: format!("project `{}` {what}", from.name),
+                hint: format!("run `{}` first", up_of(from)),
+            };
+            let source = match pool::reached(from, operator).await {
+                Err(DeployError::NoHosts { .. }) => return Err(refuse("is not deployed")),
+                reached => reached?,
+            };
+            let observed =
+                until_hosts_answer(&source.engines, || observe(&source.engines, &from.name, &[], None)).await?;
+            let last = Revisions::of(&from.name, operator, &source.engines)
+                .last(&observed)
+                .await?;
+            let last = last.ok_or_else(|| refuse("is not deployed"))?;
+            if let Some(service) = revision::unrecorded(&observed, &last.applied.services).first() {
+                return Err(refuse(&format!(
+                    "has a change of `{service}` that has failed or still runs"
+                )));
+            }
+            let images = ImageOptions {
+                no_build: true,
+                ..ImageOptions::default()
+            };
+            let mut own = Promote {
+                images: Promotion::default(),
+                intent: Intent::Apply(UpOptions {
+                    images,
+                    ..UpOptions::default()
+                }),
+                words: format!("promote (images of {}, revision {})", from.name, last.number),
+                notes: vec![format!(
+                    "the images are those of revision {} of `{}`",
+                    last.number, from.name
+                )],
+                source,
+            };
+            let present = last_services(to, operator).await;
+            own.choose(&revisions::load(from, &last)?, &last.applied.services, to, &present)
+                .await
+                .map_err(|what| refuse(&what))?;
+            own.keep_others(from, to, &present)?;
+            Ok(own)
+        })
+    }
+
+    /// Takes the images of the services that both have. The error continues the name of `from`.
+    async fn choose(
+        &mut self,
+        from: &Project,
+        running: &Services,
+        to: &Project,
+        present: &Services,
+    ) -> Result<(), String> {
+        for (service, wanted) in &to.services {
+            let Some(other) = from.services.get(service) else {
+                continue;
+            };
+            let (name, other_name) = (images::name(to, wanted), images::name(from, other));
+            // Staging may have a stand-in, such as a mail server that sends nothing.
+            if images::source(to, wanted).build.is_none() && repository(&name) != repository(&other_name) {
+                continue;
+            }
+            let exact = match (image_of(running, service), self.images.0.get(&name)) {
+                (Some(exact), Some(first)) if first.exact != exact && !self.is_same(&exact, &first.exact).await => {
+                    return Err(format!(
+                        "runs other images in `{}` and `{service}`, which share `{name}`",
+                        first.service
+                    ));
+                }
+                (_, Some(_)) => continue,
+                // On one engine, nothing runs for a job.
+                (exact, None) => exact.unwrap_or(other_name),
+            };
+            let mut sources = promotion::sources(&self.source.engines, &exact).await;
+            if sources.is_empty() && images::is_in_no_registry(&exact) {
+                return Err(format!("has no host that answers with the image of `{service}`"));
+            }
+            sources.retain(|_, _| image_of(present, service).as_ref() != Some(&exact));
+            self.images.0.insert(
+                name,
+                PromotedImage {
+                    exact,
+                    service: service.clone(),
+                    sources,
+                },
+            );
+        }
+        Ok(())
+    }
+
+    /// Containers and Swarm services have other names for one image.
+    async fn is_same(&self, one: &ImageName, other: &ImageName) -> bool {
+        for (host, id) in promotion::sources(&self.source.engines, one).await.into_values() {
+            if matches!(host.image(other.as_str()).await, Ok(Some(found)) if found.id == id) {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Names the other services. Those with a build keep their image, so that none of this machine slips in.
+    fn keep_others(&mut self, from: &Project, to: &Project, present: &Services) -> Result<(), DeployError> {
+        for (service, wanted) in &to.services {
+            let name = images::name(to, wanted);
+            if self.images.0.contains_key(&name) {
+                continue;
+            }
+            let missing = format!("`{}` does not run the image of `{service}`", from.name);
+            if wanted.build.is_some() {
+                let exact = image_of(present, service).ok_or_else(|| DeployError::Environment {
+                    message: format!("{missing}, and `promote` builds nothing"),
+                    hint: format!(
+                        "run `{} {service}` or `{} --no-deps {service}` first",
+                        up_of(from),
+                        up_of(to)
+                    ),
+                })?;
+                self.images.0.insert(
+                    name,
+                    PromotedImage {
+                        exact,
+                        service: service.clone(),
+                        sources: [].into(),
+                    },
+                );
+            }
+            self.notes.push(format!("{missing}, so that is not promoted"));
+        }
+        Ok(())
+    }
+
+    /// Returns what [`Self::run`] would do.
+    pub fn dry_run<'a>(
+        &'a self,
+        to: &'a Project,
+        operator: &'a Operator,
+    ) -> LocalBoxFuture<'a, Result<Plan, DeployError>> {
+        Box::pin(async move {
+            let mut plan = pipeline::dry_run(to, operator, self, &mut Plan::default()).await?.plan;
+            plan.notes.extend(self.notes.iter().cloned().map(Note::of));
+            Ok(plan)
+        })
+    }
+
+    pub fn run<'a>(
+        &'a self,
+        to: &'a Arc<Project>,
+        operator: &'a Operator,
+    ) -> LocalBoxFuture<'a, Result<(), DeployError>> {
+        Box::pin(Command::new(to, operator, Some("promote"), &self.words).change(self))
+    }
+
+    fn up(&self) -> FromFile<'_> {
+        FromFile {
+            intent: &self.intent,
+            contents: None,
+            words: &self.words,
+        }
+    }
+}
+
+type Services = BTreeMap<String, AppliedService>;
+
+/// The pipeline reports a pool that does not answer.
+async fn last_services(project: &Project, operator: &Operator) -> Services {
+    let Ok(pool) = pool::reached(project, &operator.quiet()).await else {
+        return Services::new();
+    };
+    let all = Revisions::of(&project.name, operator, &pool.engines).all().await;
+    all.unwrap_or_default()
+        .pop()
+        .map(|last| last.applied.services)
+        .unwrap_or_default()
+}
+
+fn image_of(services: &Services, name: &str) -> Option<ImageName> {
+    services.get(name)?.image.as_deref().map(ImageName::parse)
+}
+
+fn repository(image: &ImageName) -> String {
+    let listed = ImageName::parse(image.as_str().split('@').next().unwrap_or_default()).reference();
+    listed
+        .rsplit_once(':')
+        .map_or(&*listed, |(repository, _)| repository)
+        .to_owned()
+}
+
+impl Planner for Promote {
+    type Sequence = ();
+
+    fn hosts(&self, project: &Project) -> Hosts {
+        self.up().hosts(project)
+    }
+
+    fn intent(&self) -> Option<&Intent> {
+        Some(&self.intent)
+    }
+
+    fn promotion(&self) -> Option<&Promotion> {
+        Some(&self.images)
+    }
+
+    fn contents(&self, project: &Project) -> Result<Contents, DeployError> {
+        self.up().contents(project)
+    }
+
+    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<()>, DeployError> {
+        self.up().plan(session, observed).await
+    }
+
+    fn report(&self, session: &Session, observed: &Observation, (): &(), changes: usize) -> Result<(), DeployError> {
+        self.up().report(session, observed, &(), changes)
+    }
+}

@@ -1,0 +1,131 @@
+//! Keeps an environment from changing a shared pool, and from using the data of another environment.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use futures_util::future::try_join_all;
+
+use super::{Command, Hosts, Planner};
+use crate::error::DeployError;
+use crate::pool::PoolSurvey;
+use crate::session::Session;
+use hoist_compose::Project;
+use hoist_engine::jobs::Definition;
+use hoist_engine::observation::ObservedService;
+use hoist_engine::{Observation, labels};
+use hoist_plan::data::siblings::{self, Usage};
+use hoist_plan::ingress::ClaimedRoute;
+use hoist_plan::{Intent, Note};
+
+const CHANGE_HOSTS: &str = "an environment leaves the hosts of a shared pool alone; `hoist hosts up` changes them";
+
+impl Command<'_> {
+    /// Returns the project as a guest of its pool, unless it has that to itself.
+    pub(super) async fn as_guest(
+        self,
+        planner: &impl Planner,
+        survey: Option<&PoolSurvey>,
+    ) -> Result<Option<Arc<Project>>, DeployError> {
+        let (project, events) = (self.project, &self.operator.events);
+        let Some((survey, intent)) = survey.zip(planner.intent()).filter(|_| project.environment.shares_pool) else {
+            return Ok(None);
+        };
+        if intent.has(|options| options.rejoin) || survey.engines.manager.is_none() && !survey.may_have_a_cluster() {
+            return Ok(None);
+        }
+        let Some(manager) = &survey.engines.manager else {
+            events.add_to_error(CHANGE_HOSTS.to_owned());
+            return Err(survey.not_ready(project));
+        };
+        let (services, revisions, records) = tokio::try_join!(
+            manager.services(&[]),
+            manager.configs(&[labels::REVISION]),
+            manager.data_records(None)
+        )?;
+        let mut users = (services.iter().filter_map(|own| own.labels.get(labels::PROJECT)))
+            .chain(revisions.iter().filter_map(|own| own.labels.get(labels::REVISION)))
+            .chain(records.iter().map(|own| &own.project));
+        if users.all(|name| *name == project.name) {
+            return Ok(None);
+        }
+        if matches!(planner.hosts(project), Hosts::AsInFile(_)) && !survey.is_settled(true) {
+            events.warn_with(
+                format!("the hosts of pool `{}` differ from the files", project.pool.name),
+                CHANGE_HOSTS,
+            );
+        }
+        Ok(Some(Arc::new(guest(project, &services))))
+    }
+}
+
+/// Routes and jobs carry some settings of the pool. Those of a guest carry none that the pool lacks.
+fn guest(project: &Project, services: &[ObservedService]) -> Project {
+    let mut guest = project.clone();
+    guest.environment.is_guest = true;
+    let routes = Vec::from_iter(
+        services
+            .iter()
+            .flat_map(|own| ClaimedRoute::of_spec(&own.spec))
+            .map(|own| own.options),
+    );
+    let own = &mut guest.pool.ingress;
+    if project.environment.inherits("ingress") && !routes.is_empty() {
+        own.trusted_proxies.retain(|proxy| {
+            routes
+                .iter()
+                .any(|route| route.trusted_proxies.contains(&proxy.to_string()))
+        });
+        own.proxy_protocol &= !own.trusted_proxies.is_empty() && routes.iter().any(|route| route.proxy_protocol);
+    }
+    if project.environment.inherits("controller") && services.iter().any(|own| own.name == hoist_plan::controller::NAME)
+    {
+        let of_jobs = services.iter().filter_map(|own| Definition::of(own)?.controller_image);
+        let in_use = BTreeSet::from_iter(
+            routes
+                .into_iter()
+                .filter_map(|route| route.controller_image)
+                .chain(of_jobs),
+        );
+        own.controller_image = own
+            .controller_image
+            .take()
+            .filter(|image| in_use.contains(image))
+            .or(in_use.into_iter().next());
+    }
+    guest
+}
+
+/// Names the environment of a plan.
+pub(super) fn note(project: &Project) -> Option<Note> {
+    let place = (!project.hosts.is_empty()).then(|| format!(" on pool `{}`", project.pool.name));
+    let name = project.environment.name.as_ref()?;
+    Some(Note::of(format!(
+        "environment `{name}` is project `{}`{}",
+        project.name,
+        place.unwrap_or_default()
+    )))
+}
+
+/// Fails if the command would begin to share data with another environment.
+pub(super) async fn check_data(session: &Session, observed: &Observation, intent: &Intent) -> Result<(), DeployError> {
+    let (project, engines) = (&*session.project, &session.pool.engines);
+    let wanted = siblings::fixed_mounts(project, intent);
+    if wanted.is_empty() {
+        return Ok(());
+    }
+    let hosts = engines
+        .hosts
+        .values()
+        .filter(|host| observed.images.contains_key(&host.name));
+    let containers = try_join_all(hosts.map(|host| host.containers(&[labels::PROJECT])))
+        .await?
+        .concat();
+    let records = match &engines.manager {
+        Some(manager) => manager.data_records(None).await?,
+        None => Vec::new(),
+    };
+    match Usage::all(observed, &containers, &records).conflict(project, &wanted) {
+        None => Ok(()),
+        Some((message, hint)) => Err(DeployError::Environment { message, hint }),
+    }
+}
