@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use hoist_test_support::{Running, get};
+
 use crate::cloud::count;
 use crate::example::page;
 use crate::lab::{Lab, STOPS_AT_DOCKER};
@@ -33,7 +35,7 @@ services:
   hidden:
     image: busybox
     init: true
-    command: [sleep, '3600']
+    command: httpd -f -p 8000 -h /etc
     deploy: {placement: {constraints: [node.labels.zone == b]}}
 volumes:
   data: {driver: cinder, driver_opts: {size: 1}}
@@ -66,6 +68,13 @@ fn one_floating_ip_is_enough_for_a_pool() {
     assert_eq!(page(address), "started\n");
     lab.says(&["hosts", "ssh", "inner-1", "hostname"], &["inner-1"]);
     lab.says(&["exec", "-T", "hidden", "echo", "behind"], &["behind"]);
+    let mut tunnel = Running::reading_stdout(&mut lab.command_in("project", &["forward", "hidden", "0:8000"]));
+    assert!(tunnel.read_until(|line| {
+        get(line.split(' ').next().unwrap(), "/hosts")
+            .unwrap()
+            .contains("localhost")
+    }));
+    tunnel.kill();
     lab.says(&["up"], &["nothing to change"]);
     lab.hoist(&["volumes", "move", "data", "inner-1"])
         .fails(27, &["inner-1 is not in zone `a`"]);
