@@ -19,7 +19,7 @@ use helper::{Connection, Helper};
 use hoist_engine::error::cause_chain;
 
 /// How long a connection waits for a replica that is being replaced.
-const PATIENCE: Duration = Duration::from_secs(30);
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(30);
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// The way to one port of a service.
@@ -68,15 +68,16 @@ impl<'a> Forward<'a> {
 
     async fn carry(&self, client: TcpStream) {
         let (operator, mut has_warned) = (&self.access.operator, false);
-        let wait = operator.wait(PATIENCE, PAUSE);
+        let wait = operator.wait(REPLICA_TIMEOUT, PAUSE);
         loop {
             match self.connect().await {
                 // A broken connection shows at the client.
                 Ok(connection) => return drop(connection.carry(client).await),
                 Err(reason) if !std::mem::replace(&mut has_warned, true) => {
-                    operator
-                        .events
-                        .warn(format!("{reason}; the connection waits up to {} s", PATIENCE.as_secs()));
+                    operator.events.warn(format!(
+                        "{reason}; the connection waits up to {} s",
+                        REPLICA_TIMEOUT.as_secs()
+                    ));
                 }
                 Err(_) => {}
             }
