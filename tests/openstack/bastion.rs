@@ -2,9 +2,9 @@
 
 use std::fs;
 
-use hoist_test_support::{Running, get};
+use hoist_test_support::{Running, run};
 
-use crate::cloud::count;
+use crate::cloud::{count, inside};
 use crate::example::page;
 use crate::lab::{Lab, STOPS_AT_DOCKER};
 
@@ -70,8 +70,11 @@ fn one_floating_ip_is_enough_for_a_pool() {
     lab.says(&["exec", "-T", "hidden", "echo", "behind"], &["behind"]);
     let mut tunnel = Running::reading_stdout(&mut lab.command_in("project", &["forward", "hidden", "0:8000"]));
     assert!(tunnel.read_until(|line| {
-        get(line.split(' ').next().unwrap(), "/hosts")
-            .unwrap()
+        // Hoist runs in the lab's network, which has its own loopback.
+        let url = format!("http://{}/hosts", line.split(' ').next().unwrap());
+        run(inside("curl").args(["--fail", "--max-time", "30", &url]))
+            .succeeds()
+            .stdout
             .contains("localhost")
     }));
     tunnel.kill();
