@@ -9,11 +9,13 @@
 #   remove   removes everything but the packages
 settings=/etc/hoist/keepalived.conf
 checker=/etc/hoist/address-check
+guard=/etc/hoist/address.nft
 name=hoist-address
 service=/etc/systemd/system/$name.service
 
 holds() { [ -n "$(ip -o -4 address show to "${address:?}/32")" ]; }
-end_relay() { if command -v nft >/dev/null; then nft "add table ip $name; delete table ip $name"; fi; }
+remove_table() { if command -v nft >/dev/null; then nft "add table ip $1; delete table ip $1"; fi; }
+end_relay() { remove_table "$name"; }
 stop() { if [ -e "$service" ]; then systemctl --quiet disable --now "$name"; fi; }
 
 # The host's link to the network of the address, apart from the engine's bridges.
@@ -56,6 +58,7 @@ StartLimitIntervalSec=0
 
 [Service]
 RuntimeDirectory=$name
+ExecStartPre=$(command -v nft) -f $guard
 ExecStart=$(command -v keepalived) --dont-fork --vrrp -f $settings -p /run/$name/pid -r /run/$name/vrrp.pid
 ExecReload=/bin/sh -c 'kill -HUP \$MAINPID'
 ExecStopPost=-$(command -v ip) -4 address flush dev ${interface:?} to $address/32
@@ -66,6 +69,17 @@ RestartSec=1
 [Install]
 WantedBy=multi-user.target"
     if [ "$(cat "$service" 2>/dev/null)" != "$unit" ]; then stop; fi
+    # While no host has the address, they would forward a new connection to each other. The next holder
+    # would remember it as untranslated, and so ignore the client's further attempts.
+    write "$guard" 0644 "# Written by Hoist.
+add table ip $name-guard
+delete table ip $name-guard
+table ip $name-guard {
+  chain guard {
+    type filter hook prerouting priority -150;
+    iifname \"$interface\" ip daddr $address fib daddr type != local ct state new,invalid drop
+  }
+}"
     write "$checker" 0700 "${check:?}"
     # With `nopreempt`, a host that returns leaves the address where it is, and breaks no connection.
     # The only host is its own peer, because keepalived would use multicast without one.
@@ -143,6 +157,7 @@ $(for peer in ${peers:-$own}; do echo "    $peer # peer"; done)
   remove)
     stop
     end_relay
-    rm -f "$service" "$settings" "$checker"
+    remove_table "$name-guard"
+    rm -f "$service" "$settings" "$checker" "$guard"
     ;;
 esac

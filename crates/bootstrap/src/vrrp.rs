@@ -45,10 +45,7 @@ pub fn digest(address: Ipv4Addr, members: &BTreeSet<Ipv4Addr>) -> String {
 }
 
 fn short_digest(text: &str) -> String {
-    Sha256::digest(text)[..4]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(&Sha256::digest(text)[..4])
 }
 
 /// One host. Each method logs in anew, because an idle login ends, and fails if its script does.

@@ -28,6 +28,7 @@ fn virtual_address_outlives_each_host() {
             ("refused", unusable_addresses_change_nothing),
             ("hints", hints_bring_keepalived_back),
             ("listener", host_without_its_listener_gives_it_up),
+            ("stray", other_hosts_forward_no_connection_to_it),
             ("reboot", reboots_lose_no_request),
             ("killed", another_host_takes_it_from_a_killed_one),
             ("cut", one_holder_is_left_after_a_partition),
@@ -155,6 +156,21 @@ fn host_without_its_listener_gives_it_up(project: &Project) {
     inside(&first.id, "docker unpause $(docker ps -qf status=paused)");
     edit(project, ", {port: 8000, listen: 81}", "");
     project.hoist(&["up"]);
+}
+
+/// A client that has not yet heard of a move sends to a host without the address.
+fn other_hosts_forward_no_connection_to_it(project: &Project) {
+    let (holder, mut others) = (holder(project), project.hosts());
+    others.retain(|host| host.name != holder.name);
+    let connects_through = |host: &LocalHost| {
+        let link = inside(&host.id, "cat /sys/class/net/eth0/address");
+        let script = format!(
+            "ip neigh replace {ADDRESS} dev eth0 lladdr {link}
+             timeout 3 bash -c ': </dev/tcp/{ADDRESS}/80' && echo yes; ip neigh del {ADDRESS} dev eth0"
+        );
+        inside(&others[0].id, &script).contains("yes")
+    };
+    assert_eq!([&holder, &others[1]].map(connects_through), [true, false]);
 }
 
 fn planned(project: &Project, words: &[&str]) {
