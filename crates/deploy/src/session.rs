@@ -158,7 +158,7 @@ impl Session {
                     break observed;
                 }
             };
-            // Storing the next revision reports one that cannot be read.
+            // The plan names one that cannot be read, which must not block every deployment.
             let last = self.revisions().last(&observed).await.ok().flatten();
             let last = last.filter(|_| project.hosts.is_empty() || engines.manager.is_some());
             self.observe_promoted(last.as_ref(), &mut observed).await?;

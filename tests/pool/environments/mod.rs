@@ -16,7 +16,9 @@ services:
     init: true
     environment: {MODE: $MODE}
     volumes: ['data:/data']
-    pre_start: [{command: [sh, -c, 'grep -v broken /version >>/data/migrated']}]
+    pre_start:
+      - {command: [sh, -c, 'grep -v broken /version >>/data/migrated']}
+      - {image: NAME-app, command: [cp, /version, /data/of-hook]}
     # ROUTE
   worker: {image: NAME-app, init: true, x-runtime: container}
 volumes: {data: {}}

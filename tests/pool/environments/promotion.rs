@@ -18,6 +18,7 @@ pub fn promoted_images_stay(project: &Project) {
     assert!(!says(project, "promote staging", &["image: "]).contains("--build"));
     runs(project, "2");
     assert!(ok(project, "exec web cat /data/migrated").ends_with("1\n2"));
+    assert_eq!(ok(project, "exec web cat /data/of-hook"), "2");
     says(project, "exec web env", &["MODE=live"]);
     says(
         project,
@@ -101,6 +102,20 @@ fn pipeline_without_the_images_promotes_between_pools() {
             .is_empty()
     );
     assert!(inside(&project.hosts()[0].id, "docker config ls").contains("hoist-format-7"));
+
+    let damaged = format!(
+        "echo x | docker config create -l dev.hoist.revision={} -l dev.hoist.revision.number=99 damaged -",
+        project.name
+    );
+    inside(&project.hosts()[0].id, &damaged);
+    set_version(&project, "3");
+    says(&project, "plan", &["replace any promoted ones"]);
+    // Only the revision knows the image of a service that staging lacks.
+    edit(&project, "services:", "services:\n  more: {build: .}");
+    run(&project, "promote staging").fails(9, &["revision `99`"]);
+    inside(&project.hosts()[0].id, "docker config rm damaged");
+    run(&project, "promote staging").fails(12, &["builds nothing"]);
+
     ok(&project, "--env staging down --volumes --hosts");
     assert!(ok(&project, "--env staging hosts ls -q").is_empty());
     runs(&project, "2");

@@ -79,11 +79,16 @@ impl Promote {
                 )],
                 source,
             };
-            let present = last_services(to, operator).await;
+            // The pipeline may still repair a pool that does not answer.
+            let (present, failure) = match last_services(to, operator).await {
+                Ok(present) => (present, None),
+                Err(error) => (Services::new(), Some(error)),
+            };
             own.choose(&revisions::load(from, &last)?, &last.applied.services, to, &present)
                 .await
                 .map_err(|what| refuse(&what))?;
-            own.keep_others(from, to, &present)?;
+            own.keep_others(from, to, &present)
+                .map_err(|missing| failure.unwrap_or(missing))?;
             Ok(own)
         })
     }
@@ -206,16 +211,13 @@ impl Promote {
 
 type Services = BTreeMap<String, AppliedService>;
 
-/// The pipeline reports a pool that does not answer.
-async fn last_services(project: &Project, operator: &Operator) -> Services {
-    let Ok(pool) = pool::reached(project, &operator.quiet()).await else {
-        return Services::new();
+async fn last_services(project: &Project, operator: &Operator) -> Result<Services, DeployError> {
+    let pool = match pool::reached(project, &operator.quiet()).await {
+        Err(DeployError::NoHosts { .. }) => return Ok(Services::new()),
+        reached => reached?,
     };
-    let all = Revisions::of(&project.name, operator, &pool.engines).all().await;
-    all.unwrap_or_default()
-        .pop()
-        .map(|last| last.applied.services)
-        .unwrap_or_default()
+    let mut all = Revisions::of(&project.name, operator, &pool.engines).all().await?;
+    Ok(all.pop().map(|last| last.applied.services).unwrap_or_default())
 }
 
 fn image_of(services: &Services, name: &str) -> Option<ImageName> {

@@ -55,6 +55,7 @@ impl Command<'_> {
         if let Some(intent) = planner.intent() {
             let stale = session.stale_images(intent, observed, &planned.plan).await;
             planned.plan.notes.extend(stale);
+            planned.plan.notes.extend(session.unknown_origins(observed).await);
         }
         if let Some(checked) = &run.checked {
             planned.outages.retain(|own| !checked.outages.contains(own));

@@ -11,9 +11,9 @@ use crate::state::revisions::Revisions;
 use hoist_compose::model::PullPolicy;
 use hoist_compose::{Project, Service};
 use hoist_engine::{EngineError, ImageName, Observation};
-use hoist_plan::Intent;
 use hoist_plan::operations::revision::{Applied, Revision};
 use hoist_plan::resources::images;
+use hoist_plan::{Intent, Note};
 
 /// See [`Observation::promoted`].
 pub(crate) type Promoted = BTreeMap<ImageName, ImageName>;
@@ -67,6 +67,14 @@ pub(crate) async fn before_builds(
 }
 
 impl Session {
+    /// Returns a note if the last revision cannot be read, which alone knows the promoted images.
+    pub(crate) async fn unknown_origins(&self, observed: &Observation) -> Option<Note> {
+        let error = self.revisions().last(observed).await.err()?;
+        Some(Note::of(format!(
+            "{error}; so the images of the file replace any promoted ones"
+        )))
+    }
+
     /// Adds the promoted images to an observation, with the hosts that have them.
     pub(super) async fn observe_promoted(
         &self,
