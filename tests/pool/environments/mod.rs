@@ -7,7 +7,6 @@ mod staging;
 
 use hoist_test_support::{CommandResult, Project, run_parts};
 
-const HOSTS: &str = "x-hosts: {lab: {count: 2, local: {image: 'hoist-test-host:13'}}}\n";
 const SERVICES: &str = "
 services:
   web:
@@ -26,7 +25,7 @@ volumes: {data: {}}
 
 #[test]
 fn staging_shares_the_pool_of_production() {
-    let project = production("staging", HOSTS);
+    let project = production("staging", &hosts());
     run_parts(
         &project,
         &[
@@ -51,12 +50,20 @@ fn staging_shares_one_engine_with_production() {
             ("own", staging::has_its_own_name_variables_and_data),
             ("data", staging::fixed_volumes_and_paths_are_refused),
             ("promote", promotion::promoted_images_stay),
+            ("damaged", promotion::unreadable_revision_is_named),
             ("down", staging::removal_leaves_production_alone),
             ("command", secrets::command_runs_once_and_only_to_deploy),
             ("sops", secrets::encrypted_files_deploy_and_rotate),
             ("forward", forward::psql_follows_the_database),
         ],
     );
+}
+
+/// Returns two hosts with the newest engine that is at hand.
+fn hosts() -> String {
+    let is_chosen = std::env::var("HOSTS_DOCKER").is_ok_and(|own| !own.is_empty());
+    let tag = if is_chosen { "latest" } else { "13" };
+    format!("x-hosts: {{lab: {{count: 2, local: {{image: 'hoist-test-host:{tag}'}}}}}}\n")
 }
 
 /// Deploys version 1, and writes the file of staging.
@@ -99,7 +106,10 @@ fn is_on_pool(project: &Project) -> bool {
 fn start_anew(project: &Project, services: &str) {
     ok(project, "down --volumes");
     project.write(".env", "");
-    project.compose(&format!("{}{services}", if is_on_pool(project) { HOSTS } else { "" }));
+    project.compose(&format!(
+        "{}{services}",
+        if is_on_pool(project) { hosts() } else { String::new() }
+    ));
 }
 
 fn read(project: &Project, file: &str) -> String {

@@ -2,7 +2,7 @@
 
 use hoist_test_support::{Project, docker, inside};
 
-use super::{HOSTS, edit, is_on_pool, ok, production, run, says, set_version};
+use super::{edit, hosts, is_on_pool, ok, production, run, says, set_version};
 
 #[track_caller]
 fn runs(project: &Project, version: &str) {
@@ -64,9 +64,28 @@ pub fn promoted_images_stay(project: &Project) {
     runs(project, "2");
 }
 
+/// On one engine, where revisions are files.
+pub fn unreadable_revision_is_named(project: &Project) {
+    let folders = std::fs::read_dir(project.state().join("hoist/revisions"))
+        .unwrap()
+        .map(|own| own.unwrap().path());
+    let damaged = folders
+        .min_by_key(|own| own.as_os_str().len())
+        .unwrap()
+        .join("99.json.gz");
+    std::fs::write(&damaged, "x").unwrap();
+    says(project, "plan", &["replace any promoted ones"]);
+    // Only the revision knows the image of a service that staging lacks.
+    edit(project, "services:", "services:\n  more: {build: .}");
+    run(project, "promote staging").fails(9, &["99.json.gz"]);
+    std::fs::remove_file(damaged).unwrap();
+    run(project, "promote staging").fails(12, &["builds nothing"]);
+    edit(project, "\n  more: {build: .}", "");
+}
+
 #[test]
 fn pipeline_without_the_images_promotes_between_pools() {
-    let project = production("promote", &HOSTS.replace("count: 2", "count: 1"));
+    let project = production("promote", &hosts().replace("count: 2", "count: 1"));
     project.write("compose.staging.yaml", "x-hosts: {lab: {count: 1}}");
     run(&project, "promote staging").fails(12, &["is not deployed", "`hoist --env staging up`"]);
     set_version(&project, "2");
@@ -102,20 +121,6 @@ fn pipeline_without_the_images_promotes_between_pools() {
             .is_empty()
     );
     assert!(inside(&project.hosts()[0].id, "docker config ls").contains("hoist-format-7"));
-
-    let damaged = format!(
-        "echo x | docker config create -l dev.hoist.revision={} -l dev.hoist.revision.number=99 damaged -",
-        project.name
-    );
-    inside(&project.hosts()[0].id, &damaged);
-    set_version(&project, "3");
-    says(&project, "plan", &["replace any promoted ones"]);
-    // Only the revision knows the image of a service that staging lacks.
-    edit(&project, "services:", "services:\n  more: {build: .}");
-    run(&project, "promote staging").fails(9, &["revision `99`"]);
-    inside(&project.hosts()[0].id, "docker config rm damaged");
-    run(&project, "promote staging").fails(12, &["builds nothing"]);
-
     ok(&project, "--env staging down --volumes --hosts");
     assert!(ok(&project, "--env staging hosts ls -q").is_empty());
     runs(&project, "2");
