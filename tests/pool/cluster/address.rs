@@ -220,7 +220,8 @@ fn one_holder_is_left_after_a_partition(project: &Project) {
 }
 
 fn replacement_and_removal_lose_no_request(project: &Project) {
-    edit(project, "image: hoist-test-host", "image: 'hoist-test-host:13'");
+    docker(&["tag", "hoist-test-host", "hoist-test-host:other"]);
+    edit(project, "image: hoist-test-host", "image: 'hoist-test-host:other'");
     planned(project, &["up", "--replace-hosts"]);
     planned(project, &["hosts", "rm", &holder(project).name]);
     edit(project, "count: 3", "count: 2");
