@@ -107,7 +107,7 @@ impl Promote {
             };
             let (name, other_name) = (images::name(to, wanted), images::name(from, other));
             // Staging may have a stand-in, such as a mail server that sends nothing.
-            if images::source(to, wanted).build.is_none() && repository(&name) != repository(&other_name) {
+            if images::source(to, wanted).build.is_none() && name.repository() != other_name.repository() {
                 continue;
             }
             let exact = match (image_of(running, service), self.images.0.get(&name)) {
@@ -222,14 +222,6 @@ async fn last_services(project: &Project, operator: &Operator) -> Result<Service
 
 fn image_of(services: &Services, name: &str) -> Option<ImageName> {
     services.get(name)?.image.as_deref().map(ImageName::parse)
-}
-
-fn repository(image: &ImageName) -> String {
-    let listed = ImageName::parse(image.as_str().split('@').next().unwrap_or_default()).reference();
-    listed
-        .rsplit_once(':')
-        .map_or(&*listed, |(repository, _)| repository)
-        .to_owned()
 }
 
 impl Planner for Promote {

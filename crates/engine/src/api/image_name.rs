@@ -111,7 +111,7 @@ impl ImageName {
 
     /// Returns the name without tag and digest, as engines show it: `nginx`, `bitnami/redis`,
     /// `localhost:5000/a/b`.
-    pub(crate) fn repository(&self) -> Option<String> {
+    pub fn repository(&self) -> Option<String> {
         match &self.parts {
             Parts::Id(_) => None,
             Parts::Named { registry, path, .. } if registry == "docker.io" => {
