@@ -266,9 +266,11 @@ async fn until_up(
             }
             return Box::pin(converge(context, planned, id, &BTreeSet::new())).await;
         }
-        // In a release, the old replicas of each batch free what the next one needs.
-        let is_freeing =
-            planned.release.together && tasks.iter().any(|task| task.service_id == id && task.is_stopping());
+        // In a release, the old replicas of each batch free what the next one needs. With `stop-first`, the
+        // cluster holds a replica back until its predecessor has stopped.
+        let own = || tasks.iter().filter(|task| task.service_id == id);
+        let is_held_back = own().any(|task| task.desired_state == TaskState::Ready);
+        let is_freeing = (planned.release.together || is_held_back) && own().any(ObservedTask::is_stopping);
         no_host_since = now
             .no_host
             .as_ref()
