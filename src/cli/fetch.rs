@@ -99,10 +99,11 @@ pub(super) fn secrets(project: &mut Project, all: bool, environment: &Environmen
         .webhooks
         .iter_mut()
         .map(|(own, _)| own)
-        .chain(&mut project.notify.heartbeat);
+        .chain(&mut project.notify.heartbeat)
+        .chain(&mut project.notify.metrics);
     let receivers = receivers
         .filter(|_| all && !project.hosts.is_empty())
-        .map(|own| ("a receiver of alerts".to_owned(), own));
+        .map(|own| ("a secret of `x-pool`".to_owned(), own));
     for (subject, source) in secrets
         .map(|(key, own)| (format!("secret `{key}`"), &mut own.source))
         .chain(receivers)

@@ -20,7 +20,7 @@ const GROUPS: [(&str, &str, &str); 7] = [
     (
         "Observe",
         "status ps logs ui",
-        "jobs doctor monitor stats top events port images ls wait",
+        "traffic jobs doctor monitor stats top events port images ls wait",
     ),
     (
         "Work in containers",

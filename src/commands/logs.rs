@@ -22,6 +22,9 @@ pub struct LogsArguments {
     /// Limit to the replica with this number
     #[arg(long, value_name = "NUMBER", requires = "services")]
     index: Option<u64>,
+    /// Show the requests of routes with `access_log` instead
+    #[arg(long, conflicts_with = "index")]
+    requests: bool,
     /// Follow log output until all replicas have stopped
     #[arg(short, long)]
     follow: bool,
@@ -71,13 +74,14 @@ pub async fn logs(arguments: LogsArguments, settings: &Settings, output: &Output
         colour: !arguments.no_color,
         raw: arguments.raw,
     };
-    print(selection, options, log_style, settings, output).await
+    print(selection, options, arguments.requests, log_style, settings, output).await
 }
 
 /// Prints logs until they end or the operator interrupts.
 pub(crate) async fn print(
     selection: Selection,
     options: LogOptions,
+    of_requests: bool,
     log_style: shown::LogStyle,
     settings: &Settings,
     output: &Output,
@@ -87,7 +91,10 @@ pub(crate) async fn print(
         interrupt: crate::cli::interrupt::on_signals(),
         ..settings.read_only_operator(output)
     };
-    let mut logs = Logs::open(&selection, &operator, &options).await?;
+    let mut logs = match of_requests {
+        true => Logs::of_requests(&selection, &operator, &options).await?,
+        false => Logs::open(&selection, &operator, &options).await?,
+    };
     let names = logs.names();
     let mut printer = LogPrinter::new(output, log_style, names.iter().map(String::as_str));
     loop {

@@ -60,6 +60,7 @@ pub mod status;
 pub mod stop;
 pub mod survive;
 pub mod top;
+pub mod traffic;
 pub mod ui;
 pub mod unlock;
 pub mod unpause;
@@ -95,6 +96,7 @@ pub enum Command {
     Ps(ps::PsArguments),
     Top(top::TopArguments),
     Stats(stats::StatsArguments),
+    Traffic(traffic::TrafficArguments),
     Monitor(monitor::MonitorArguments),
     Ui(ui::UiArguments),
     Events(events::EventsArguments),
@@ -171,6 +173,7 @@ pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -
         Command::Top(arguments) => top::top(arguments, settings, output).await,
         Command::Stats(arguments) => stats::stats(arguments, settings, output).await,
         Command::Ui(arguments) => ui::ui(arguments, settings, output).await,
+        Command::Traffic(arguments) => traffic::traffic(arguments, settings, output).await,
         Command::Monitor(arguments) => monitor::monitor(arguments, settings, output).await,
         Command::Events(arguments) => events::events(arguments, settings, output).await,
         Command::Port(arguments) => port::port(arguments, settings, output).await,

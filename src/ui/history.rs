@@ -5,12 +5,14 @@ use serde_json::json;
 use super::tables::{self, Table};
 use super::{style, text};
 use hoist_deploy::commands::history::{History, RevisionComparison};
+use hoist_engine::traffic::{Counts, percent};
 use hoist_plan::operations::revision::{DiffSection, FailedChange, Obsolete, Revision};
 
 /// Renders `hoist history`, newest first. Failed changes have no number, because a rollback cannot
 /// restore them.
 pub fn table(history: &History) -> String {
-    let mut table = Table::new(["REVISION", "WHEN", "WHO", "COMMAND", "CHANGED", "RESULT"]).dropping(&["CHANGED"]);
+    let mut table =
+        Table::new(["REVISION", "WHEN", "WHO", "COMMAND", "CHANGED", "5XX", "RESULT"]).dropping(&["CHANGED"]);
     for entry in entries(history) {
         match entry {
             HistoryEntry::Applied(revision) => table.row([
@@ -19,6 +21,10 @@ pub fn table(history: &History) -> String {
                 format!("{}@{}", revision.user, revision.machine),
                 revision.command.clone(),
                 revision.changed.join(", "),
+                history
+                    .traffic
+                    .get(&revision.number)
+                    .map_or("-".to_owned(), |own| percent(own.error_share())),
                 APPLIED.to_owned(),
             ]),
             HistoryEntry::Failed(change) => table.row([
@@ -26,6 +32,7 @@ pub fn table(history: &History) -> String {
                 change.at.clone(),
                 format!("{}@{}", change.user, change.machine),
                 change.command.clone(),
+                String::new(),
                 String::new(),
                 format!(
                     "{}: {}",
@@ -35,7 +42,7 @@ pub fn table(history: &History) -> String {
             ]),
         }
     }
-    table.render()
+    table.optional("5XX", !history.traffic.is_empty()).render()
 }
 
 /// Renders `hoist history --format json`: an array of objects, newest first.
@@ -52,6 +59,8 @@ pub fn json(history: &History) -> String {
             "files": revision.files,
             "changed": revision.changed,
             "services": revision.applied.services,
+            "requests": history.traffic.get(&revision.number).map(Counts::requests),
+            "status_5xx": history.traffic.get(&revision.number).map(Counts::failed),
         }),
         HistoryEntry::Failed(change) => json!({
             "revision": null,
@@ -199,6 +208,7 @@ mod tests {
         let history = History {
             revisions: vec![revision(1, "up", &["db", "web"]), revision(3, "scale web=3", &["web"])],
             failed: vec![failed],
+            ..History::default()
         };
         insta::assert_snapshot!(table(&history), @r"
         REVISION   WHEN                   WHO          COMMAND            CHANGED   RESULT

@@ -34,6 +34,7 @@ pub mod template;
 pub mod terminal;
 pub(crate) mod text;
 mod timings;
+pub mod traffic;
 pub mod volume_move;
 mod words;
 

@@ -31,6 +31,7 @@ mod scenarios;
 mod slow_answers;
 mod stalled;
 mod streams;
+mod traffic;
 mod ui;
 mod verdicts;
 mod watched_files;

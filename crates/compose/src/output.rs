@@ -170,6 +170,7 @@ pub(crate) fn hosts_part(tree: &Node) -> String {
 fn to_store(mut data: Json) -> String {
     let mut take = |key| data.get_mut("x-pool")?.as_object_mut()?.shift_remove(key);
     let (webhooks, heartbeat) = (take("notify").unwrap_or_default(), take("heartbeat"));
+    take("metrics");
     let urls = Vec::from_iter(
         webhooks
             .as_array()

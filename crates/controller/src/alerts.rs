@@ -4,12 +4,13 @@
 
 pub(crate) mod delivery;
 mod formats;
-mod problems;
+pub(crate) mod problems;
 
 use std::collections::BTreeMap;
 use std::path::Path;
 
 use self::problems::{Finding, Health, View};
+use crate::traffic::Recorded;
 use hoist_engine::acme::Wanted;
 use hoist_engine::alerts::{Alerts, Delivery, Message};
 use hoist_engine::audit::{AuditChain, AuditRecord};
@@ -50,9 +51,16 @@ impl<'a> Detector<'a> {
         }
     }
 
-    pub(crate) async fn round(&mut self, now: i64) -> Result<(), EngineError> {
+    pub(crate) async fn round(&mut self, recorded: &parking_lot::Mutex<Recorded>, now: i64) -> Result<(), EngineError> {
         self.view.update(self.engine, now).await?;
-        let (mut findings, former) = (self.view.findings(self.wanted, now), std::mem::take(&mut self.seen));
+        let (mut findings, former) = (
+            self.view.findings(
+                self.wanted,
+                recorded.lock().history().unwrap_or(&Default::default()),
+                now,
+            ),
+            std::mem::take(&mut self.seen),
+        );
         for one in &mut findings {
             let key = (one.event, one.subject.clone());
             let since = former
@@ -152,7 +160,8 @@ fn announce_deployment(alerts: &mut Alerts, record: &AuditRecord) {
             state: result.clone(),
             subjects: vec![project.clone()],
             text: hoist_base::visible::line(&format!(
-                "`hoist {command:.300}` of project `{project}` by {identity}: {result}"
+                "`hoist {command:.300}` of project `{project}` by {identity}: {result}{}",
+                String::from_iter(record.reason.iter().map(|own| format!(": {own:.800}")))
             )),
             ..Message::default()
         });

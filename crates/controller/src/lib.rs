@@ -1,8 +1,8 @@
-//! The controller: renews certificates, starts scheduled jobs and backups, and sends alerts.
+//! The controller: renews certificates, starts scheduled jobs and backups, records traffic, and sends alerts.
 //!
-//! It runs on a manager, calls only its engine, CAs and webhooks, and listens on no port. Its state is
-//! in the cluster ([`hoist_engine::acme`], [`hoist_engine::jobs`], [`hoist_engine::alerts`]), so it may
-//! be killed at any time, and two may run at once.
+//! It runs on a manager, calls only its engine, CAs and webhooks, and listens only for `x-pool.metrics`. Its
+//! state is in the cluster ([`hoist_engine::acme`], [`hoist_engine::jobs`], [`hoist_engine::alerts`],
+//! [`hoist_engine::traffic::pages`]), so it may be killed at any time, and two may run at once.
 
 mod alerts;
 mod ca;
@@ -10,11 +10,13 @@ mod dump;
 mod forward;
 mod jobs;
 pub mod keys;
+mod metrics;
 pub mod outside;
 mod renewals;
 mod routers;
 mod schedule;
 mod self_check;
+mod traffic;
 pub mod watch;
 
 use std::path::Path;

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 
 use crate::alerts::{Detector, delivery};
 use crate::outside::Outside;
-use crate::{INTERVAL, jobs};
+use crate::{INTERVAL, jobs, metrics, traffic};
 use hoist_engine::Engine;
 use hoist_engine::acme::Wanted;
 use hoist_engine::alerts::Receivers;
@@ -26,6 +26,15 @@ pub async fn run(engine: &Engine, receivers: &[Receivers], wanted: &[Wanted], ou
     let mut urls = BTreeSet::new();
     webhooks.retain(|one| urls.insert(&one.url));
     let ended = tokio::sync::Notify::new();
+    let recorded = &parking_lot::Mutex::default();
+    let tokens = receivers.iter().flat_map(|one| &one.metrics).collect();
+    let metrics = metrics::Endpoint {
+        engine,
+        tokens,
+        wanted,
+        recorded,
+        view: Default::default(),
+    };
     let rounds = async {
         let mut detector = Detector::new(engine, wanted, webhooks.iter().map(|one| one.name.clone()).collect());
         loop {
@@ -33,7 +42,7 @@ pub async fn run(engine: &Engine, receivers: &[Receivers], wanted: &[Wanted], ou
             let detected = if webhooks.is_empty() {
                 Ok(())
             } else {
-                detector.round(outside.now()).await
+                detector.round(recorded, outside.now()).await
             };
             for error in [detected.err(), jobs::round(engine, outside.now()).await.err()]
                 .into_iter()
@@ -52,5 +61,11 @@ pub async fn run(engine: &Engine, receivers: &[Receivers], wanted: &[Wanted], ou
     let heartbeats = heartbeats
         .into_iter()
         .map(|url| delivery::heartbeat(engine, url, &ended, outside));
-    tokio::join!(rounds, join_all(deliveries), join_all(heartbeats));
+    tokio::join!(
+        rounds,
+        join_all(deliveries),
+        join_all(heartbeats),
+        Box::pin(traffic::run(engine, recorded, outside)),
+        metrics.serve()
+    );
 }

@@ -5,6 +5,7 @@
 mod backup;
 mod patch;
 mod step;
+mod summary;
 mod unattended;
 
 pub use backup::BackupError;

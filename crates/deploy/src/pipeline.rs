@@ -7,7 +7,7 @@
 //! | prepare | makes hosts and images ready, side by side |
 //! | observe | reads what runs, and repairs what a killed command has left |
 //! | plan | asks the planner, and adds Cinder volumes and the rules of ports; a dry run ends here |
-//! | execute | opens ports, attaches volumes, runs the steps, closes ports |
+//! | execute | opens ports, attaches volumes, runs the steps, watches the requests of new versions, closes ports |
 //! | verify | waits until the touched services run and their routes answer |
 //! | record | stores the revision or the failure, prunes images, reports addresses |
 
@@ -15,6 +15,7 @@ mod address;
 mod builds;
 mod environments;
 mod execute;
+mod monitored;
 mod not_fetched;
 mod planner;
 mod planning;
@@ -138,13 +139,16 @@ impl<'a> Command<'a> {
             }
             let observed = self.observe(run, planner, &session).await?;
             let planning = self.plan(planner, &session, &observed);
-            let planned = self.operator.events.phase("plan", planning).await?;
+            let mut planned = self.operator.events.phase("plan", planning).await?;
+            planned
+                .services
+                .extend(monitored::pending(&session, &observed, planner.intent(), &planned.covered).await);
             if !std::mem::take(&mut run.locks_late) || planned.changes_nothing() && !run.is_paused {
                 break (self.check(run, planner, &session, &observed, planned).await?, observed);
             }
         };
         if !run.is_dry_run() {
-            let observed = self.execute(run, planner, &session, &planned, observed).await?;
+            let observed = Box::pin(self.execute(run, planner, &session, &planned, observed)).await?;
             let verified = self.verify(run, planner, &session, &planned, observed).await?;
             self.record(run, planner, &session, &planned, verified).await?;
         }

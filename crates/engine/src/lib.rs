@@ -12,6 +12,7 @@ mod client_config;
 mod copy;
 pub mod error;
 mod state;
+pub mod traffic;
 mod transport;
 pub mod wait;
 

@@ -1,5 +1,5 @@
 //! Defines the Swarm service of the controller, which exists while it has a duty: a route with a CA,
-//! a scheduled job, or receivers of alerts.
+//! a scheduled job, or receivers of alerts or metrics.
 
 mod change;
 mod problems;
@@ -28,6 +28,12 @@ pub const NAME: &str = "hoist-controller";
 /// The key of a project's receivers among the contents of its secrets. No file can have it.
 pub const RECEIVERS: &str = "x-pool: notify";
 
+/// The network on which it serves the metrics.
+pub const METRICS_NETWORK: &str = "hoist-metrics";
+
+/// Rises when running controllers must be replaced within one version of Hoist.
+const EDITION: u32 = 2;
+
 /// What the controller does apart from certificates.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Duties {
@@ -39,12 +45,19 @@ pub struct Duties {
     pub with_concurrency: BTreeSet<String>,
     /// Those of `jobs` that are backups.
     pub backups: BTreeSet<String>,
+    /// The secrets with a token for the metrics. Only those among `receivers` count.
+    pub tokens: BTreeSet<String>,
 }
 
 impl Duties {
     pub fn of<'a>(services: impl IntoIterator<Item = &'a ObservedService>, secrets: &[ObservedObject]) -> Duties {
         let receivers = secrets.iter().filter(|found| found.labels.contains_key(labels::NOTIFY));
         let mut duties = Duties {
+            tokens: receivers
+                .clone()
+                .filter(|found| found.labels.contains_key(labels::METRICS))
+                .map(|found| found.name.clone())
+                .collect(),
             receivers: receivers
                 .map(|found| (found.name.clone(), found.labels.get(labels::CONTROLLER_IMAGE).cloned()))
                 .collect(),
@@ -77,11 +90,17 @@ impl Duties {
 
     /// Returns the storage format that the controller must know, if 3 is not enough.
     pub fn format(&self) -> Option<u32> {
-        if self.backups.is_empty() {
+        if self.has_metrics() {
+            Some(hoist_engine::alerts::WITH_METRICS)
+        } else if self.backups.is_empty() {
             (!self.with_concurrency.is_empty()).then_some(WITH_CONCURRENCY)
         } else {
             Some(WITH_GENERATIONS)
         }
+    }
+
+    fn has_metrics(&self) -> bool {
+        self.tokens.iter().any(|name| self.receivers.contains_key(name))
     }
 
     pub fn is_empty(&self) -> bool {
@@ -123,7 +142,7 @@ pub fn service(claims: &[Claim], duties: &Duties, nodes: &[ObservedNode]) -> Opt
     }
     // A new host needs the image, and a new version of Hoist brings a new program.
     let ids = BTreeSet::from_iter(nodes.iter().map(|node| &node.id));
-    let hash = digest::of(&(&spec, image, ids, duties.is_empty(), env!("CARGO_PKG_VERSION")));
+    let hash = digest::of(&(&spec, image, ids, duties.is_empty(), env!("CARGO_PKG_VERSION"), EDITION));
     spec.labels
         .get_or_insert_default()
         .insert(labels::CONFIG_HASH.to_owned(), hash);
@@ -238,11 +257,22 @@ fn spec(wanted: &[Wanted], duties: &Duties) -> models::ServiceSpec {
         labels: own(),
         task_template: Some(models::TaskSpec {
             container_spec: Some(container),
+            networks: duties.has_metrics().then(|| {
+                vec![models::NetworkAttachmentConfig {
+                    target: Some(METRICS_NETWORK.to_owned()),
+                    ..Default::default()
+                }]
+            }),
             placement: Some(models::TaskSpecPlacement {
                 constraints: Some(vec!["node.role==manager".to_owned()]),
                 ..Default::default()
             }),
             ..Default::default()
+        }),
+        // A virtual IP needs IPVS.
+        endpoint_spec: duties.has_metrics().then_some(models::EndpointSpec {
+            mode: Some(models::EndpointSpecModeEnum::DNSRR),
+            ports: None,
         }),
         mode: Some(models::ServiceSpecMode {
             replicated: Some(models::ServiceSpecModeReplicated { replicas: Some(1) }),

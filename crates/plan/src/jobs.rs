@@ -129,7 +129,10 @@ pub(crate) fn add_notes(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
             Some("x-backup".to_owned()),
         );
     }
-    if project.notify != Default::default() {
+    if project.notify.metrics.is_some() {
+        builder.note("no metrics are served: they need a pool (`x-hosts`)".to_owned(), None);
+    }
+    if !project.notify.webhooks.is_empty() || project.notify.heartbeat.is_some() {
         builder.note("no alerts are sent: they need a pool (`x-hosts`)".to_owned(), None);
     }
 }

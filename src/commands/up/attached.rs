@@ -209,7 +209,7 @@ pub async fn up(
             timestamps: arguments.timestamps,
             ..Default::default()
         };
-        return logs::print(selection, lines, arguments.log_style(), settings, output).await;
+        return logs::print(selection, lines, false, arguments.log_style(), settings, output).await;
     }
     let reader = settings.read_only_operator(output);
     let runs = Runs::open(

@@ -37,6 +37,7 @@ async fn alerted(pool: &VirtualPool, manager: &hoist_engine::Engine) -> (BTreeSe
         format: "json".to_owned(),
     };
     let receivers = [Receivers {
+        metrics: None,
         pool: "lab".to_owned(),
         webhooks: vec![webhook],
         heartbeat: None,

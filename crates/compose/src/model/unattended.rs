@@ -70,11 +70,13 @@ impl Dump {
     }
 }
 
-/// `notify` and `heartbeat` of `x-pool`.
+/// `notify`, `heartbeat` and `metrics` of `x-pool`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Notify {
     /// Where each URL comes from, with its `format`.
     pub webhooks: Vec<(FileSource, String)>,
     /// Where the URL comes from that is called every minute.
     pub heartbeat: Option<FileSource>,
+    /// Where the token for the metrics comes from.
+    pub metrics: Option<FileSource>,
 }

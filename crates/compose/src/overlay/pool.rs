@@ -8,7 +8,7 @@ use crate::typed::read::entries;
 
 const NAME: &[&str] = &["x-pool", "name"];
 const PROVIDERS: [&str; 3] = ["local", "ssh", "openstack"];
-const ALERTS: [&str; 2] = ["notify", "heartbeat"];
+const ALERTS: [&str; 3] = ["notify", "heartbeat", "metrics"];
 
 impl Derivation<'_> {
     fn of_base(&self, path: &[&str]) -> Option<&Node> {

@@ -52,6 +52,7 @@ const POOL: Object = closed(&[
     key("controller", In(&CONTROLLER)),
     key("notify", super::unattended::NOTIFY),
     key("heartbeat", super::unattended::HEARTBEAT),
+    key("metrics", super::unattended::METRICS),
 ]);
 
 const ADDRESS: Object = closed(&[key("virtual", TEXT), key("load_balancer", In(&LOAD_BALANCER))]);

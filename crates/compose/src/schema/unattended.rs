@@ -50,3 +50,4 @@ const WEBHOOK: Object = closed(&[
     key("format", choice(&["json", "slack", "ntfy"])),
 ]);
 pub const HEARTBEAT: Syntax = In(&closed(&[key("url", TEXT), key("secret", TEXT)]));
+pub const METRICS: Syntax = In(&closed(&[key("secret", TEXT)]));

@@ -1,4 +1,4 @@
-//! Reads `notify` and `heartbeat` of `x-pool`.
+//! Reads `notify`, `heartbeat` and `metrics` of `x-pool`.
 
 use std::collections::BTreeMap;
 
@@ -15,17 +15,27 @@ fn receivers(tree: &Node) -> (&[Node], Option<&Node>) {
         .map_or((&[], None), |pool| (list(pool, "notify"), pool.get("heartbeat")))
 }
 
-/// Returns the keys of the secrets with URLs.
+fn metrics(tree: &Node) -> Option<&Node> {
+    tree.get("x-pool")?.get("metrics")
+}
+
+/// Returns the keys of the secrets with URLs and with the token.
 pub fn secrets(tree: &Node) -> Vec<String> {
     let (webhooks, heartbeat) = receivers(tree);
     webhooks
         .iter()
         .chain(heartbeat)
+        .chain(metrics(tree))
         .filter_map(|one| text(one, "secret"))
         .collect()
 }
 
 pub fn read(tree: &Node, variables: &BTreeMap<String, String>, findings: &mut Findings) -> Notify {
+    let has_secret = |own: &&Node| text(own, "secret").is_some();
+    if let Some(own) = metrics(tree).filter(|own| !has_secret(own)) {
+        let hint = "write `metrics: {secret: NAME}`, and define that secret under the top-level `secrets:`";
+        findings.error_hint("the metrics need a token", &own.place, Some(hint.to_owned()));
+    }
     let mut source = |node: &Node| match (text(node, "url"), text(node, "secret")) {
         (Some(url), None) => Some(FileSource::Content(url)),
         (None, Some(key)) => {
@@ -57,6 +67,7 @@ pub fn read(tree: &Node, variables: &BTreeMap<String, String>, findings: &mut Fi
             .iter()
             .filter_map(|one| Some((source(one)?, format(one))))
             .collect(),
-        heartbeat: heartbeat.and_then(source),
+        heartbeat: heartbeat.and_then(&mut source),
+        metrics: metrics(tree).filter(has_secret).and_then(source),
     }
 }

@@ -1,4 +1,4 @@
-//! Judges the hosts, services, jobs and certificates of the pool.
+//! Judges the hosts, services, routes, jobs and certificates of the pool.
 
 use std::collections::BTreeSet;
 
@@ -8,12 +8,16 @@ use hoist_engine::health::{self, Facts};
 use hoist_engine::jobs::{self, JobState};
 use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::routers::Unserved;
+use hoist_engine::traffic::verdicts::{self, Verdict};
+use hoist_engine::traffic::{History, Route};
 use hoist_engine::{Engine, EngineError, labels};
 
 /// Causes come before their effects.
-pub(super) const EVENTS: [&str; 8] = [
+pub(super) const EVENTS: [&str; 10] = [
     "host",
+    "disk",
     "service",
+    "route",
     "job-missed",
     "job-failed",
     "backup-missed",
@@ -59,6 +63,18 @@ impl Finding {
         }
     }
 
+    fn of_figures(event: &'static str, subject: &str, title: &str, verdict: Option<Verdict>) -> Finding {
+        let (health, text, delay) = match verdict {
+            Some(Verdict::Bad(text)) => (Health::Bad, text, 90),
+            Some(Verdict::Good(text)) => (Health::Good, text, 0),
+            Some(Verdict::Unclear) | None => (Health::Unknown, String::new(), 0),
+        };
+        Finding {
+            delay,
+            ..Finding::new(event, subject, health, format!("{title} {text}"))
+        }
+    }
+
     fn of(event: &'static str, subject: &str, title: &str, problem: Option<String>, otherwise: &str) -> Finding {
         let health = if problem.is_some() { Health::Bad } else { Health::Good };
         Finding::new(
@@ -71,16 +87,17 @@ impl Finding {
 }
 
 #[derive(Default)]
-pub(super) struct View {
+pub(crate) struct View {
     nodes: Vec<ObservedNode>,
-    states: Vec<JobState>,
+    pub states: Vec<JobState>,
     /// When the following fields were read.
     listed: i64,
-    services: Vec<ObservedService>,
+    pub services: Vec<ObservedService>,
+    pub routes: Vec<Route>,
     tasks: Vec<ObservedTask>,
     records: Vec<DataRecord>,
     locks: Vec<(String, String)>,
-    certificates: Store,
+    pub certificates: Store,
     unserved: Unserved,
 }
 
@@ -103,7 +120,7 @@ fn listed(title: &str, names: impl Iterator<Item = String>) -> String {
 }
 
 impl View {
-    pub(super) async fn update(&mut self, engine: &Engine, now: i64) -> Result<(), EngineError> {
+    pub(crate) async fn update(&mut self, engine: &Engine, now: i64) -> Result<(), EngineError> {
         self.nodes = engine.nodes().await?;
         self.states = engine.job_states().await?.into_iter().map(|(state, _)| state).collect();
         if (now - self.listed).abs() >= LIST_INTERVAL {
@@ -117,6 +134,7 @@ impl View {
             let has = |service: &ObservedService, label| service.labels.contains_key(label);
             self.services
                 .retain(|one| (has(one, labels::SERVICE) || has(one, labels::SYSTEM)) && !has(one, labels::JOB));
+            self.routes = Route::all(&self.services);
             // While a router is replaced, its last report stands.
             if self.services.iter().any(|one| has(one, labels::INGRESS))
                 && let Ok(Some(report)) = engine.unserved().await
@@ -128,13 +146,31 @@ impl View {
         Ok(())
     }
 
-    pub(super) fn findings(&self, wanted: &[Wanted], now: i64) -> Vec<Finding> {
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = &ObservedNode> {
         let hosts = BTreeSet::from_iter(self.nodes.iter().map(ObservedNode::host_name));
-        let nodes = hosts
+        hosts
             .into_iter()
-            .filter_map(|host| ObservedNode::of_host(&self.nodes, host));
-        let mut all = Vec::from_iter(nodes.map(|node| self.of_host(node, now)));
+            .filter_map(|host| ObservedNode::of_host(&self.nodes, host))
+    }
+
+    pub(crate) fn facts(&self, now: i64) -> Facts<'_> {
+        Facts {
+            tasks: &self.tasks,
+            nodes: &self.nodes,
+            now,
+            unserved: Some(&self.unserved),
+            ..Facts::default()
+        }
+    }
+
+    pub(super) fn findings(&self, wanted: &[Wanted], history: &History, now: i64) -> Vec<Finding> {
+        let mut all = Vec::from_iter(self.hosts().map(|node| self.of_host(node, now)));
         all.extend(self.services.iter().map(|service| self.of_service(service, now)));
+        all.extend(self.routes.iter().map(|route| self.of_route(route, history, now)));
+        all.extend(self.hosts().map(ObservedNode::host_name).map(|host| {
+            let verdict = history.hosts.get(host).map(|own| verdicts::of_disk(own, now));
+            Finding::of_figures("disk", host, &format!("the disk of host `{host}`"), verdict)
+        }));
         // The state of a backup outlives its schedule.
         let states = || self.states.iter().filter(|state| !state.schedule.is_empty());
         all.extend(states().flat_map(of_job));
@@ -205,15 +241,25 @@ impl View {
         finding
     }
 
-    fn of_service(&self, service: &ObservedService, now: i64) -> Finding {
-        let facts = Facts {
-            tasks: &self.tasks,
-            nodes: &self.nodes,
-            now,
-            unserved: Some(&self.unserved),
-            ..Facts::default()
+    fn of_route(&self, route: &Route, history: &History, now: i64) -> Finding {
+        let service = format!("{}/{}", route.project, route.service);
+        // The message about the service covers a route without replicas.
+        let is_unserved = || {
+            self.services
+                .iter()
+                .any(|own| self.unserved.contains_key(&own.name) && subject_of(own) == service)
         };
-        let (verdict, subject) = (health::judge(service, facts), subject_of(service));
+        let verdict = history
+            .routes
+            .get(&route.key)
+            .map(|own| verdicts::of_route(own, now))
+            .filter(|_| !is_unserved());
+        let title = format!("route `{}` of service `{service}`", route.name);
+        Finding::of_figures("route", &format!("{}/{}", route.project, route.name), &title, verdict)
+    }
+
+    fn of_service(&self, service: &ObservedService, now: i64) -> Finding {
+        let (verdict, subject) = (health::judge(service, self.facts(now)), subject_of(service));
         let problem = verdict.faults.first().map(|_| verdict.to_string());
         let crashed = verdict.crashed();
         let otherwise = if verdict.is_stopped {

@@ -29,6 +29,8 @@ use hoist_plan::{Intent, Plan};
 pub struct History {
     pub revisions: Vec<Revision>,
     pub failed: Vec<FailedChange>,
+    /// The requests in the time of each revision, by its number, as far as they are known.
+    pub traffic: std::collections::BTreeMap<u64, hoist_engine::traffic::Counts>,
 }
 
 impl History {
@@ -114,7 +116,12 @@ pub fn history<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a
         let pool = pool::reached(project, operator).await?;
         let kept = Revisions::of(&project.name, operator, &pool.engines);
         let (revisions, failed) = tokio::try_join!(kept.all(), kept.failed())?;
-        Ok(History { revisions, failed })
+        let traffic = super::traffic::by_revision(&project.name, &pool.engines, &revisions).await?;
+        Ok(History {
+            revisions,
+            failed,
+            traffic,
+        })
     })
 }
 
@@ -150,7 +157,8 @@ pub fn compare<'a>(
     new: Option<u64>,
 ) -> BoxFuture<'a, Result<RevisionComparison, DeployError>> {
     Box::pin(async move {
-        let revisions = history(project, operator).await?.revisions;
+        let pool = pool::reached(project, operator).await?;
+        let revisions = Revisions::of(&project.name, operator, &pool.engines).all().await?;
         let last = revisions.last().map_or(0, |last| last.number);
         let old = find(project, &revisions, old.unwrap_or(last))?.clone();
         if let Some(new) = new {

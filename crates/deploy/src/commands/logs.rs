@@ -8,6 +8,8 @@
 //! connection. Following ends when nothing runs any more, as with `docker compose logs -f`.
 
 mod replicas;
+mod requests;
+mod routers;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -19,6 +21,8 @@ use futures_util::{FutureExt, StreamExt};
 use tokio::time::Instant;
 
 use self::replicas::{Activity, FoundReplicas, LoggedReplica, Run, endpoints, has_no_hosts};
+use self::requests::AccessLog;
+use self::routers::RouterLines;
 use super::events::has_passed;
 use crate::commands::selection::{Selection, unless_failed};
 use crate::error::DeployError;
@@ -55,7 +59,9 @@ const REDISCOVERY: Duration = Duration::from_secs(10);
 
 /// The merged log lines of a project's services.
 pub struct Logs<'a> {
-    selection: &'a Selection,
+    selection: Arc<Selection>,
+    /// Set if the lines are the requests of services. The selection then has the routers.
+    access: Option<AccessLog>,
     operator: &'a Operator,
     interval: Duration,
     merge: Merge,
@@ -113,6 +119,36 @@ impl<'a> Logs<'a> {
         options: &LogOptions,
     ) -> Result<Logs<'a>, DeployError> {
         let pool = selection.connect(operator).await?;
+        Logs::on(pool, selection, None, operator, options).await
+    }
+
+    /// Does the same as [`Self::open`] for the access log of the selected services.
+    ///
+    /// # Errors
+    ///
+    /// The same, or the project has no pool.
+    pub async fn of_requests(
+        selection: &Selection,
+        operator: &'a Operator,
+        options: &LogOptions,
+    ) -> Result<Logs<'a>, DeployError> {
+        let (pool, project) = (selection.connect(operator).await?, selection.project.name.clone());
+        let manager = pool.engines.manager.as_ref().ok_or(DeployError::NoGroups { project })?;
+        let access = AccessLog::of(selection, manager, operator).await?;
+        let routers = Selection {
+            services: vec![hoist_plan::ingress::NAME.to_owned()],
+            ..selection.clone()
+        };
+        Logs::on(pool, &routers, Some(access), operator, options).await
+    }
+
+    async fn on(
+        pool: Pool,
+        selection: &Selection,
+        access: Option<AccessLog>,
+        operator: &'a Operator,
+        options: &LogOptions,
+    ) -> Result<Logs<'a>, DeployError> {
         pool.warn_of_left_out("logs", |host| selection.has_host(host), operator);
         let mut own = selection.clone();
         own.services
@@ -138,7 +174,8 @@ impl<'a> Logs<'a> {
         }
         let now = Instant::now();
         let mut logs = Logs {
-            selection,
+            selection: Arc::new(selection.clone()),
+            access,
             operator,
             interval,
             merge: Merge::new(options.follow.then_some(interval)),
@@ -171,6 +208,9 @@ impl<'a> Logs<'a> {
 
     /// Returns the names of the replicas that are known so far, in order.
     pub fn names(&self) -> BTreeSet<String> {
+        if let Some(access) = &self.access {
+            return access.names().collect();
+        }
         let sources = self.sources.values();
         sources.map(|source| source.name.clone()).collect()
     }
@@ -206,6 +246,9 @@ impl<'a> Logs<'a> {
             }
             if let Some((found, pool)) = listed {
                 self.update(found, pool);
+                if let Some((access, manager)) = self.access.as_mut().zip(self.pool.engines.manager.as_ref()) {
+                    let _former_names_stay = access.refresh(&manager.with_timeout(RESTART)).await;
+                }
             }
         }
     }
@@ -217,6 +260,11 @@ impl<'a> Logs<'a> {
     }
 
     fn as_requested(&self, mut line: LogLine) -> LogLine {
+        line = self
+            .access
+            .as_ref()
+            .and_then(|own| own.attribute(&line))
+            .unwrap_or(line);
         line.timestamp = line.timestamp.filter(|_| self.options.timestamps);
         line
     }
@@ -277,10 +325,10 @@ impl<'a> Logs<'a> {
     /// Schedules the next list of the containers. With `lacks_hosts`, some hosts of the cluster are
     /// unknown or do not answer at their last address.
     fn list_again(&mut self, lacks_hosts: bool) {
-        let (selection, operator) = (self.selection, self.operator);
-        let project = &*selection.project;
+        let (selection, operator) = (Arc::clone(&self.selection), self.operator);
         let pool = Arc::clone(&self.pool);
-        let rediscover = lacks_hosts && !project.hosts.is_empty() && self.rediscovered.elapsed() >= REDISCOVERY;
+        let rediscover =
+            lacks_hosts && !selection.project.hosts.is_empty() && self.rediscovered.elapsed() >= REDISCOVERY;
         if rediscover {
             self.rediscovered = Instant::now();
         }
@@ -291,6 +339,7 @@ impl<'a> Logs<'a> {
         };
         let next_listing = async move {
             tokio::time::sleep(interval).await;
+            let project = &*selection.project;
             let other = match rediscover {
                 true if has_no_hosts(project, operator).await => return (FoundReplicas::without_hosts(), None),
                 true => pool::reached(project, operator).await.ok(),
@@ -298,7 +347,7 @@ impl<'a> Logs<'a> {
             };
             let other = other.filter(|other| endpoints(other) != endpoints(&pool));
             let engines = other.as_ref().map_or(&pool.engines, |other| &other.engines);
-            let found = replicas::find(engines, selection).await;
+            let found = replicas::find(engines, &selection).await;
             (found, other)
         };
         self.next_listing = next_listing.boxed();
@@ -374,17 +423,19 @@ impl<'a> Logs<'a> {
                 }
             }
         };
-        let mut events = engine
-            .container_logs(&source.container, &options)
-            .then(to_event)
-            .boxed();
+        let of_routers = self.access.as_ref().map_or(RouterLines::All, AccessLog::lines);
+        let open = |options: &LogOptions| match source.container.labels.contains_key(labels::SERVED_ROUTES) {
+            true => of_routers.read(engine, &source.container, options),
+            false => engine.container_logs(&source.container, options),
+        };
+        let mut events = open(&options).then(to_event).boxed();
         if has_backlog {
             let last = LogOptions {
                 follow: false,
                 tail: Some(1),
                 ..options
             };
-            let earlier = engine.container_logs(&source.container, &last);
+            let earlier = open(&last);
             // Ignore errors here, because the next request reports them.
             let earlier = earlier.fold(None, |last: Option<LogLine>, line| async move { line.ok().or(last) });
             events = once(earlier.map(LogEvent::Earlier)).chain(events).boxed();

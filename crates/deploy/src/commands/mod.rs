@@ -41,6 +41,7 @@ pub mod selection;
 pub mod service_images;
 pub mod status;
 pub mod to_glance;
+pub mod traffic;
 pub mod ui;
 pub mod up;
 pub mod watch;

@@ -71,7 +71,18 @@ pub fn summary<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a
     Box::pin(async move {
         let work = async |operator: &Operator| {
             let survey = survey(project, operator).await?;
-            Ok(read(project, operator, survey.as_ref()).await?.summary)
+            let Details {
+                mut summary, observed, ..
+            } = read(project, operator, survey.as_ref()).await?;
+            if let Some(survey) = &survey {
+                summary
+                    .problems
+                    .extend(Box::pin(super::traffic::problems(&survey.engines, &observed)).await?);
+                summary
+                    .problems
+                    .sort_by_key(|problem| std::cmp::Reverse(problem.severity));
+            }
+            Ok(summary)
         };
         first_reads::reading_ahead("status", project, operator, work).await
     })

@@ -12,6 +12,7 @@ pub use self::load::{HostLoad, LoadMeter};
 pub use self::replicas::{LiveReplica, ReplicaCondition};
 use crate::commands::lists::HostStatus;
 use crate::commands::status::{self, Details};
+use crate::commands::traffic;
 use crate::error::DeployError;
 use crate::operator::Operator;
 use crate::pool::{Pool, PoolSurvey};
@@ -33,6 +34,27 @@ pub struct Overview {
 }
 
 impl Overview {
+    /// Returns the engines that have figures of routes and hosts.
+    pub fn traffic_sources(&self, pool: &Pool) -> Option<hoist_engine::Engines> {
+        traffic::sources(&pool.engines, &self.projects[0].observed)
+    }
+
+    /// Adds the problems that these figures show.
+    pub fn add_traffic(&mut self, figures: &hoist_engine::traffic::Figures) {
+        for (index, Details { summary, observed, .. }) in self.projects.iter_mut().enumerate() {
+            let (name, found) = (&summary.project, traffic::of_routes(figures, observed));
+            let found = match index {
+                0 => [traffic::of_hosts(figures, observed), found].concat(),
+                _ => found.into_iter().map(|one| for_other_project(one, name)).collect(),
+            };
+            self.problems
+                .extend(found.iter().map(|one| (name.clone(), one.clone())));
+            summary.problems.extend(found);
+        }
+        self.problems
+            .sort_by_key(|(_, problem)| std::cmp::Reverse(problem.severity));
+    }
+
     /// Adds the warning that no new [`Connection`] can be opened.
     pub fn note_old_connection(&mut self, reason: &str) {
         let problem = Problem::new(

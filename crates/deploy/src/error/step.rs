@@ -118,6 +118,13 @@ pub enum StepError {
         log: Vec<String>,
         runs: RestoredReplicas,
     },
+    /// The new version has failed clearly more requests than the one before, which was restored.
+    #[error("service `{service}` was rolled back: {figures}; {runs}")]
+    FailsRequests {
+        service: String,
+        figures: String,
+        runs: RestoredReplicas,
+    },
     /// Another command cancelled the upgrade with `hoist cancel`.
     #[error("service `{service}`: its upgrade was cancelled")]
     Cancelled { service: String },
@@ -234,6 +241,7 @@ impl StepError {
             StepError::TimedOut { seconds, last, .. } => format!("not up after {seconds} s: {last}"),
             StepError::UpdateStopped { reason, .. } => format!("the update was stopped: {reason}"),
             StepError::RolledBack { reason, .. } => format!("the update was rolled back: {reason}"),
+            StepError::FailsRequests { figures, .. } => format!("rolled back: {figures}"),
             StepError::Engine(EngineError::Build { .. }) => "the build failed".to_owned(),
             StepError::Engine(error) => cause_chain(error),
             StepError::Cancelled { .. } => "its upgrade was cancelled".to_owned(),
@@ -287,6 +295,9 @@ impl StepError {
             StepError::Engine(error) => return error.hint(),
             StepError::ServiceFailed { service, .. } => {
                 format!("see `hoist logs {service}`, fix the service, and run `hoist up` again to continue")
+            }
+            StepError::FailsRequests { service, .. } => {
+                format!("see `hoist logs {service}`, which still has the new version's lines; fix it, and deploy again")
             }
             StepError::PreStartFailed { .. } => {
                 "the new version was not started; fix the hook, and run the same command again".to_owned()

@@ -1,6 +1,6 @@
 //! The stage that changes a project.
 
-use super::{Command, Planned, Planner, Run};
+use super::{Command, Planned, Planner, Run, monitored};
 use crate::data::backups;
 use crate::error::DeployError;
 use crate::hosts::{handover, paths};
@@ -30,7 +30,7 @@ impl Command<'_> {
             let attached = Box::pin(volume_changes::apply(session, &plan.cloud_volumes)).await?;
             let steps = planner.run_steps(session, &observed, planned).await?;
             Ok::<_, DeployError>(
-                opened + attached + steps + planner.carry_out(session, &observed, &planned.sequence).await?,
+                opened + attached + steps + Box::pin(planner.carry_out(session, &observed, &planned.sequence)).await?,
             )
         };
         let counted = plan.images();
@@ -42,8 +42,12 @@ impl Command<'_> {
         if run.changes == 0 && planned.changes_nothing() {
             return Ok(observed);
         }
-        let observed = operator.events.phase("observe", planner.observe(session)).await?;
-        run.changes += planned.port_rules.close(session, &observed).await?;
-        Ok(observed)
+        let after = operator.events.phase("observe", planner.observe(session)).await?;
+        if run.waits {
+            let new = monitored::pending(session, &after, planner.intent(), &planned.covered).await;
+            Box::pin(monitored::watch(session, &new, &observed, &after)).await?;
+        }
+        run.changes += planned.port_rules.close(session, &after).await?;
+        Ok(after)
     }
 }

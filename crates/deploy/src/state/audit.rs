@@ -74,7 +74,8 @@ pub(crate) async fn recorded_if_changing<T>(
             Err(DeployError::Interrupted { .. } | DeployError::LockLost { .. }) => "interrupted",
             Err(_) => "failed",
         };
-        command.write(operator, result).await;
+        let failure = outcome.as_ref().err().filter(|_| result == "failed");
+        command.write(operator, result, failure.map(DeployError::summary)).await;
     }
     outcome
 }
@@ -139,11 +140,11 @@ impl AuditedCommand {
     async fn write_start(&mut self, operator: &Operator) {
         if self.changes && self.chain.is_some() && !self.started {
             self.started = true;
-            self.write(operator, "started").await;
+            self.write(operator, "started", None).await;
         }
     }
 
-    async fn write(&self, operator: &Operator, result: &str) {
+    async fn write(&self, operator: &Operator, result: &str, reason: Option<String>) {
         let Some(chain) = &self.chain else { return };
         let (name, fingerprint) = chain.manager.client_certificate().and_then(identity).unzip();
         let record = AuditRecord {
@@ -155,6 +156,7 @@ impl AuditedCommand {
             project: self.project.clone(),
             command: self.text.clone(),
             result: result.to_owned(),
+            reason,
             ..AuditRecord::default()
         };
         let limit = if operator.interrupt.is_cancelled() {

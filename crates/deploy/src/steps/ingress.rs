@@ -75,7 +75,12 @@ pub(crate) async fn settle_as_planned(context: &StepContext, planned: Option<&In
                     old_routers::left_after(&context, old_routers::LAST_REQUEST, |_| true).await?;
                 }
             }
-            Ok(None) => remove_all(&context, &found.system).await?,
+            Ok(None) => {
+                if controller.is_none() {
+                    manager.forget_traffic().await?;
+                }
+                remove_all(&context, &found.system).await?;
+            }
         }
         // It starts last, because the routers must answer for its names.
         if let Some(controller) = controller {
@@ -196,7 +201,8 @@ async fn bring_up_routers(
     running: Option<&ObservedService>,
     image: &ImageName,
 ) -> Result<(), StepError> {
-    if running.is_some_and(|found| !planned.is_met_by(found) || image_of(found).as_ref() != Some(image)) {
+    if let Some(found) = running.filter(|found| !planned.is_met_by(found) || image_of(found).as_ref() != Some(image)) {
+        old_routers::keep_counts(context, &found.id).await?;
         old_routers::make_way(context).await?;
     }
     bring_up_service(context, planned, running, image.clone()).await?;

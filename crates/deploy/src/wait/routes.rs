@@ -143,6 +143,8 @@ impl<'a> RouteWatch<'a> {
                 .await;
         };
         let addresses = self.context.manager()?.task_addresses(self.id).await?;
+        // While replicas are starting, each request through a listener would count as an error of the route.
+        let asks_listeners = !every_replica && self.seen().failure.as_ref().is_none_or(|own| own.task.is_none());
         let mut asked: Vec<(usize, Option<&ObservedTask>, Question)> = Vec::new();
         for (index, route) in self.routes.iter().enumerate() {
             for task in tasks {
@@ -155,7 +157,7 @@ impl<'a> RouteWatch<'a> {
                 };
                 asked.push((index, Some(task), route.check(&address.to_string())));
             }
-            asked.extend((!every_replica).then(|| (index, None, route.request())));
+            asked.extend(asks_listeners.then(|| (index, None, route.request())));
         }
         let command = questions::command(&Vec::from_iter(asked.iter().map(|(_, _, question)| question)));
         let output = match router.run(command).await {
@@ -190,7 +192,11 @@ impl<'a> RouteWatch<'a> {
                 return self.failed(problem.text, *task, has_started).await;
             }
         }
-        Ok(Progress::Ready(()))
+        if every_replica || asks_listeners {
+            return Ok(Progress::Ready(()));
+        }
+        self.seen().failure = None;
+        Ok(Progress::Pending("the routers are not checked yet".to_owned()))
     }
 
     /// Returns where a replica listens. One that has only just begun to fail may still be starting.

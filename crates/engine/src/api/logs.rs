@@ -50,6 +50,18 @@ pub struct LogOptions {
     pub timestamps: bool,
 }
 
+/// Returns the options for ever longer ends of a log, and then for all of it. With `since`, an engine would
+/// read all its files.
+#[doc(hidden)]
+pub fn growing_tails(first: u64) -> impl Iterator<Item = LogOptions> {
+    let tails = std::iter::successors(Some(first.max(1)), |own| (*own < 30_000).then(|| own * 4));
+    tails.map(Some).chain([None]).map(|tail| LogOptions {
+        tail,
+        timestamps: true,
+        ..LogOptions::default()
+    })
+}
+
 /// The lines of one log. Ends when the output ends. With `follow`, it ends when the container stops,
 /// even if the container is started again.
 pub type LogStream = BoxStream<'static, Result<LogLine, EngineError>>;

@@ -60,6 +60,18 @@ impl Engine {
         }
     }
 
+    /// Returns a service as it was before its last change, if it has had one.
+    pub async fn previous_service(&self, id: &str) -> Result<Option<ObservedService>, EngineError> {
+        let target = RequestTarget::new(format!("/services/{id}"));
+        let mut found: serde_json::Value = self.get_json(&format!("inspect service `{id}`"), target).await?;
+        // The API's description omits this field.
+        found["Spec"] = found["PreviousSpec"].take();
+        let found = serde_json::from_value::<models::Service>(found)
+            .ok()
+            .filter(|own| own.spec.is_some());
+        Ok(found.map(|own| self.verified_service(observed_service(own))))
+    }
+
     /// Creates a service and returns its id. The hosts use the credentials to pull its image.
     pub async fn create_service(
         &self,

@@ -18,6 +18,8 @@ use crate::transport::connection::Engine;
 pub const CONFIG: &str = "hoist-alerts";
 /// The start of the names of the secrets.
 pub const PREFIX: &str = "hoist-notify-";
+/// The storage format of a pool with `x-pool.metrics`. Older versions would take the controller off its network.
+pub const WITH_METRICS: u32 = 8;
 /// A config has a limited size, so a webhook that lacks more messages loses the oldest.
 const MOST_MESSAGES: usize = 200;
 
@@ -30,6 +32,9 @@ pub struct Receivers {
     pub webhooks: Vec<Webhook>,
     /// The URL to call every minute.
     pub heartbeat: Option<String>,
+    /// The token that admits a scraper to the metrics, in storage format [`WITH_METRICS`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub metrics: Option<String>,
 }
 
 /// An entry of `x-pool.notify`.

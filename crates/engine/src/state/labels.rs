@@ -166,6 +166,10 @@ pub const JOB_STATE: &str = "dev.hoist.job.state";
 pub const RUN: &str = "dev.hoist.run";
 /// On the secret with the [`Receivers`](crate::alerts::Receivers) of alerts: the project that names them.
 pub const NOTIFY: &str = "dev.hoist.notify";
+/// On such a secret that has the token of `x-pool.metrics`.
+pub const METRICS: &str = "dev.hoist.metrics";
+/// On a config: a [page](crate::traffic::pages) of the history. On a router: it counts requests.
+pub const TRAFFIC: &str = "dev.hoist.traffic-1";
 /// On the same secret: `x-pool.controller.image`.
 pub const CONTROLLER_IMAGE: &str = "dev.hoist.controller-image";
 /// On a config: the pool's [`Alerts`](crate::alerts::Alerts).

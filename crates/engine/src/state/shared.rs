@@ -68,7 +68,20 @@ impl Engine {
         read: Option<&VersionedConfig>,
     ) -> Result<(), EngineError> {
         let own = [(labels::SYSTEM, labels::SYSTEM_CONTROLLER), (label, text)];
-        let own = own.map(|(label, value)| (label.to_owned(), value.to_owned())).into();
+        self.write_labels(name, &own, read).await
+    }
+
+    /// Creates a config with these labels, or replaces them unless they have changed since `read`.
+    pub(crate) async fn write_labels(
+        &self,
+        name: &str,
+        own: &[(&str, &str)],
+        read: Option<&VersionedConfig>,
+    ) -> Result<(), EngineError> {
+        let own = own
+            .iter()
+            .map(|&(label, value)| (label.to_owned(), value.to_owned()))
+            .collect();
         match read {
             Some(found) => self.relabel_config(found, &own).await,
             None => self.create_config(name, &own, b"See the labels.\n").await.map(drop),

@@ -24,7 +24,9 @@ use super::request::{ORIGIN, empty_body};
 /// that wait for a cluster.
 const FRESH: Duration = Duration::from_millis(400);
 /// Maximum number of requests for one engine. Each needs its own connection.
-const MOST: usize = 24;
+const MOST: usize = 32;
+/// The number of lines with which the reading of a router's samples begins. Other logs may be long.
+pub(crate) const FIRST_TAIL: u64 = 512;
 
 /// Paths with their queries, by the name of the engine.
 pub type Reads = BTreeMap<String, Vec<String>>;
@@ -150,6 +152,12 @@ impl Drop for EarlyRead {
 /// Returns whether a request lists or inspects objects. Other reads are streams, or ask a registry.
 fn is_short_read(request: &Request<Body>) -> bool {
     let parts: Vec<&str> = request.uri().path().split('/').skip(1).collect();
+    if let ["containers", _, "logs"] = parts[..] {
+        return request
+            .uri()
+            .query()
+            .is_some_and(|own| own.ends_with(&format!("tail={FIRST_TAIL}")) && !own.contains("follow"));
+    }
     matches!(
         parts[..],
         ["info" | "swarm" | "version"]

@@ -25,7 +25,9 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>) {
     let (project, observed, intent) = (builder.project(), builder.observed(), builder.intent());
     let (mut after, mut leaving) = (builder.after_removals(), BTreeSet::new());
     let environment = &project.environment;
-    let inherits = environment.inherits("notify") && environment.inherits("heartbeat");
+    let inherits = ["notify", "heartbeat", "metrics"]
+        .iter()
+        .all(|key| environment.inherits(key));
     // The receivers of a pool hear of all its projects. An environment that comes first stores them for its base.
     let leaves_them = inherits && environment.is_guest;
     let owner = if inherits && !leaves_them {
@@ -51,6 +53,11 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>) {
                 // Without the label of the project, it outlives `down`, as the hosts do.
                 let mut labels = BTreeMap::from([(labels::NOTIFY.to_owned(), owner.clone())]);
                 labels.extend(image.clone().map(|image| (labels::CONTROLLER_IMAGE.to_owned(), image)));
+                let mut before = Vec::new();
+                if project.notify.metrics.is_some() {
+                    labels.insert(labels::METRICS.to_owned(), "true".to_owned());
+                    before.extend(crate::resources::networks::metrics_step(builder));
+                }
                 let object = ObjectPlan {
                     kind: ObjectKind::Secret,
                     key: RECEIVERS.to_owned(),
@@ -58,7 +65,7 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>) {
                     labels,
                 };
                 let reason = if leaving.is_empty() { "new" } else { "content changed" };
-                after.push(builder.push(Action::CreateObject { object }, Vec::new(), reason));
+                after.push(builder.push(Action::CreateObject { object }, before, reason));
             }
         }
     }
@@ -109,6 +116,9 @@ fn action<'a>(
             }
             Action::RemoveService { name, .. } => duties.set_job(name, None),
             Action::CreateObject { object } if object.key == RECEIVERS => {
+                duties
+                    .tokens
+                    .extend(object.labels.get(labels::METRICS).map(|_| object.name.clone()));
                 duties.receivers.insert(
                     object.name.clone(),
                     object.labels.get(labels::CONTROLLER_IMAGE).cloned(),
@@ -128,6 +138,7 @@ fn action<'a>(
     let mut states = observed.unattended.states.iter();
     let is_left_over = wanted.is_none() && states.any(|own| own.without_job().as_ref() != Some(own));
     let reason = match (leaving.is_empty(), duties.receivers.is_empty()) {
+        (false, _) if before.has_metrics() && !duties.has_metrics() => "the file has no `x-pool.metrics`, so they end",
         (false, true) => "the file has no `x-pool.notify`, so alerts end",
         (false, false) => "the receivers of alerts change",
         (true, _) => {

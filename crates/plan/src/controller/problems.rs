@@ -93,7 +93,7 @@ pub fn problems(project: &Project, observed: &Observation) -> Vec<Problem> {
         all.push(Problem::new(
             Severity::Warning,
             "pool",
-            "the pool lacks the file's receivers of alerts",
+            "the pool lacks the file's receivers of alerts or metrics",
             "hoist up",
         ));
     }

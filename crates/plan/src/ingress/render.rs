@@ -12,6 +12,7 @@ use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, context, 
 
 use super::claims::{Claim, ClaimedRoute, RouteProtocol};
 use super::{NAME, automatic, redirects};
+use hoist_engine::traffic;
 
 /// The healthcheck script of the ingress containers. Avoid changing its text: Swarm would replace
 /// the listeners of existing pools, which briefly closes their ports.
@@ -60,6 +61,11 @@ pub(super) fn monitor(listens: &[u16]) -> u16 {
     (MONITOR..u16::MAX)
         .find(|port| !listens.contains(port))
         .unwrap_or(MONITOR)
+}
+
+/// Returns the next such port, for HAProxy's statistics.
+fn statistics(listens: &[u16]) -> u16 {
+    monitor(&[listens, &[monitor(listens)]].concat())
 }
 
 /// Renders the configuration of the routers. `claims`: valid and without conflicts. `nodes`: number
@@ -120,6 +126,7 @@ pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
         .map(|(claim, index, route)| {
             context! {
                 name => backend(claim, *index),
+                key => traffic::Route::new(&claim.project, &claim.service, &serde_json::json!(route)).key,
                 service => claim.name.as_str(),
                 port => route.port,
                 protocol => route.protocol.as_str(),
@@ -135,7 +142,14 @@ pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
         .collect();
     render(
         "router.cfg",
-        context! { monitor => monitor(&listens), listeners, backends, trusted => proxies(claims, |_| true) },
+        context! {
+            monitor => monitor(&listens),
+            statistics => statistics(&listens),
+            bounds => traffic::BOUNDS.to_vec(),
+            listeners,
+            backends,
+            trusted => proxies(claims, |_| true),
+        },
     )
 }
 

@@ -159,10 +159,10 @@ fn behind(balancer: Option<Cidr>, claims: &[Claim], nodes: usize) -> Result<Opti
             .get_or_insert_default()
             .container_spec
             .get_or_insert_default();
-        container
-            .labels
-            .get_or_insert_default()
-            .insert(labels::SERVED_ROUTES.to_owned(), digests.join(","));
+        container.labels.get_or_insert_default().extend([
+            (labels::SERVED_ROUTES.to_owned(), digests.join(",")),
+            (labels::TRAFFIC.to_owned(), "true".to_owned()),
+        ]);
         system
     }))
 }
@@ -299,6 +299,7 @@ fn config(stem: &str, content: String) -> SystemConfig {
 }
 
 const RUN: &str = include_str!("../../../../provision/ingress/run.sh");
+const COUNT: &str = include_str!("../../../../provision/ingress/count.awk");
 const REPORT: &str = include_str!("../../../../provision/ingress/report.sh");
 
 /// One system service, which runs on every host.
@@ -374,7 +375,7 @@ impl SystemService<'_> {
         let script = [if self.name == NAME { REPORT } else { "" }, READY].concat();
         let probe = ["CMD", "bash", "-c", &script, "ready", &self.monitor.to_string()].map(str::to_owned);
         let program: &[&str] = if self.name == NAME {
-            &["bash", "-c", RUN, "router"]
+            &["bash", "-c", RUN, "router", COUNT]
         } else {
             &["haproxy", "-db", "-f"]
         };

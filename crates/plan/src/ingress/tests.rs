@@ -144,6 +144,32 @@ fn route_without_conditions_receives_all_requests() {
         http-request del-header X-Real_IP
         http-request del-header X_Real-IP
         http-request set-var(txn.host) req.hdr(host),host_only,lower
+        # HAProxy's statistics have only an average time. This counts responses by backend and range of time.
+        http-request set-var(txn.asked) date(0,ms)
+        http-response set-var(txn.took) date(0,ms),sub(txn.asked)
+        http-response track-sc0 be_id,mul(16),add(3) table not_found if { var(txn.took) -m int le 5 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(4) table not_found if { var(txn.took) -m int le 10 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(5) table not_found if { var(txn.took) -m int le 25 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(6) table not_found if { var(txn.took) -m int le 50 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(7) table not_found if { var(txn.took) -m int le 100 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(8) table not_found if { var(txn.took) -m int le 250 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(9) table not_found if { var(txn.took) -m int le 500 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(10) table not_found if { var(txn.took) -m int le 1000 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(11) table not_found if { var(txn.took) -m int le 2500 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(12) table not_found if { var(txn.took) -m int le 5000 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(13) table not_found if { var(txn.took) -m int le 10000 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(14) table not_found
         # A replica may have executed a request before it failed. Repeat only safe methods.
         http-request disable-l7-retry if !{ method GET HEAD OPTIONS }
         use_backend shop_web.0
@@ -151,6 +177,7 @@ fn route_without_conditions_receives_all_requests() {
     "#);
     insta::assert_snapshot!(section(&claims, "backend shop_web.0"), @r#"
     backend shop_web.0
+        description bd69e6c27ade
         mode http
         balance leastconn
         retry-on conn-failure empty-response
@@ -242,6 +269,32 @@ fn tls_port_loads_the_certificates_of_all_routes() {
         http-request del-header X-Real_IP
         http-request del-header X_Real-IP
         http-request set-var(txn.host) req.hdr(host),host_only,lower
+        # HAProxy's statistics have only an average time. This counts responses by backend and range of time.
+        http-request set-var(txn.asked) date(0,ms)
+        http-response set-var(txn.took) date(0,ms),sub(txn.asked)
+        http-response track-sc0 be_id,mul(16),add(3) table not_found if { var(txn.took) -m int le 5 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(4) table not_found if { var(txn.took) -m int le 10 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(5) table not_found if { var(txn.took) -m int le 25 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(6) table not_found if { var(txn.took) -m int le 50 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(7) table not_found if { var(txn.took) -m int le 100 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(8) table not_found if { var(txn.took) -m int le 250 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(9) table not_found if { var(txn.took) -m int le 500 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(10) table not_found if { var(txn.took) -m int le 1000 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(11) table not_found if { var(txn.took) -m int le 2500 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(12) table not_found if { var(txn.took) -m int le 5000 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(13) table not_found if { var(txn.took) -m int le 10000 }
+        http-response allow if { sc0_tracked }
+        http-response track-sc0 be_id,mul(16),add(14) table not_found
         # A replica may have executed a request before it failed. Repeat only safe methods.
         http-request disable-l7-retry if !{ method GET HEAD OPTIONS }
         use_backend shop_cart.0 if { var(txn.host) -m str shop.example.org } { path -m str /cart } or { var(txn.host) -m str shop.example.org } { path -m beg /cart/ }
@@ -251,6 +304,7 @@ fn tls_port_loads_the_certificates_of_all_routes() {
     "#);
     insta::assert_snapshot!(section(&everything(), "backend shop_web.0"), @r#"
     backend shop_web.0
+        description a25c69dd47b4
         mode http
         http-request redirect code 308 location https://%[var(txn.host)]%[pathq] if { var(txn.scheme) -m str http }
         balance leastconn
@@ -281,7 +335,10 @@ fn tcp_route_uses_tcp_mode() {
     "#);
     insta::assert_snapshot!(section(&everything(), "backend data_db.0"), @r#"
     backend data_db.0
+        description 670d98df343d
         mode tcp
+        # The statistics would also count the checks of the listeners.
+        tcp-request content track-sc0 be_id,mul(16) table not_found unless { src "$LISTENERS" }
         balance source
         hash-type consistent
         server-template replica 1-128 tasks.data_db:5432
@@ -383,6 +440,7 @@ fn upgrade_routes_requests_to_both_services() {
     assert!(!text.contains("shop_blue.0"), "{text}");
     insta::assert_snapshot!(section(&claims, "backend shop_green.0"), @r#"
     backend shop_green.0
+        description c3de7006c8f8
         mode http
         balance leastconn
         retry-on conn-failure empty-response

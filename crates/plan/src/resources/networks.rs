@@ -5,6 +5,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::{encryption, mtu};
+use crate::controller::METRICS_NETWORK;
 use crate::engine_types::{compose_labels, some_if_any, some_if_any_map};
 use crate::error::PlanError;
 use crate::plan_builder::{PlanBuilder, StepId};
@@ -60,6 +61,9 @@ pub(crate) fn steps(
     for (key, network) in networks {
         let before = removed.get(key);
         let exists = before.is_none() && observed.networks.iter().any(|found| found.name == network.name);
+        if network.external && network.name == METRICS_NETWORK && metrics_step(builder).is_some() {
+            continue;
+        }
         if network.external && !exists {
             return Err(PlanError::ExternalMissing {
                 kind: "network",
@@ -124,6 +128,27 @@ pub(crate) fn ingress_step(builder: &mut PlanBuilder<'_>) {
     {
         builder.create_network(&name, crate::ingress::network(&name, encrypt, mtu), Vec::new(), "new");
     }
+}
+
+/// Returns the step for the network of the metrics, unless it exists. It belongs to the pool, so files name it
+/// as an external one.
+pub(crate) fn metrics_step(builder: &mut PlanBuilder<'_>) -> Option<StepId> {
+    let exists = builder
+        .observed()
+        .networks
+        .iter()
+        .any(|found| found.name == METRICS_NETWORK);
+    let Overlay { encrypt, mtu } = Overlay::of(builder).filter(|_| !exists)?;
+    let mut named = builder.project().networks.iter();
+    let key = named
+        .find(|(_, own)| own.name == METRICS_NETWORK)
+        .map_or("x-pool: metrics", |(key, _)| key);
+    let mut network = crate::ingress::network(METRICS_NETWORK, encrypt, mtu);
+    network.request.labels = Some([(labels::SYSTEM.to_owned(), labels::SYSTEM_CONTROLLER.to_owned())].into());
+    network.request.attachable = Some(true);
+    builder
+        .network_step(key)
+        .or_else(|| Some(builder.create_network(key, network, Vec::new(), "new")))
 }
 
 /// Returns the request that creates a network.

@@ -29,6 +29,7 @@ impl State {
             ("DELETE", ["networks", name]) => self.remove_network(host, name),
             ("POST", ["networks", name, "connect"]) => self.connect(host, name, call),
             ("POST", ["networks", name, "disconnect"]) => self.disconnect(host, name, call),
+            ("GET", ["tasks", task, "logs"]) => self.task_logs(task, call),
             (_, ["swarm" | "nodes" | "services" | "tasks" | "configs" | "secrets", ..]) => {
                 self.cluster_route(host, call, &path)
             }

@@ -116,6 +116,11 @@ pub fn steps() -> Vec<Sample> {
             log: log(),
             next_commands: false
         },
+        FailsRequests {
+            service: "web".into(),
+            figures: "the new version answered 40 of 200 requests (20.0 %) with 5xx, the previous one 0 of 1000 requests (0 %)".into(),
+            runs: RestoredReplicas { up: 3, wanted: 3, checked: true },
+        },
         RolledBack {
             service: "web".into(),
             reason: "a replica exited with code 3".into(),

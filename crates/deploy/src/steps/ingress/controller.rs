@@ -9,7 +9,7 @@ use crate::error::StepError;
 use crate::state::format;
 use crate::step_context::StepContext;
 use crate::steps::images::{keepers, of_system};
-use crate::steps::services;
+use crate::steps::{remove_resource, services};
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{ObservedIngress, ObservedNode, ObservedService};
 use hoist_engine::{ImageName, alerts, labels};
@@ -18,8 +18,12 @@ use hoist_plan::controller::{self, Duties, NAME};
 use hoist_plan::ingress::Claim;
 use hoist_plan::resources::images::image_of;
 
+fn own_label() -> String {
+    format!("{}={}", labels::SYSTEM, labels::SYSTEM_CONTROLLER)
+}
+
 fn own_context(context: &StepContext) -> StepContext {
-    context.for_system(&format!("{}={}", labels::SYSTEM, labels::SYSTEM_CONTROLLER))
+    context.for_system(&own_label())
 }
 
 /// Settles the controller without these secrets with receivers, and removes them.
@@ -56,8 +60,24 @@ async fn settle_once(context: &StepContext, leaving: &BTreeSet<String>) -> Resul
     {
         unless_missing(manager.remove_config(alerts::CONFIG).await)?;
     }
+    if !leaving.is_empty() {
+        remove_unused_network(context).await?;
+    }
     for name in leaving {
         unless_missing(manager.remove_secret(name).await)?;
+    }
+    Ok(())
+}
+
+/// Removes the network of the metrics, unless a service or this file still has it.
+async fn remove_unused_network(context: &StepContext) -> Result<(), StepError> {
+    let manager = context.manager()?;
+    for network in manager.networks(&[&own_label()]).await? {
+        let is_joined = |found: &ObservedService| found.networks().any(|id| id == network.id);
+        let is_named = context.project.networks.values().any(|own| own.name == network.name);
+        if network.host.is_none() && !is_named && !manager.services(&[]).await?.iter().any(is_joined) {
+            remove_resource::network(context, None, &network.name, &network.id).await?;
+        }
     }
     Ok(())
 }
@@ -88,6 +108,9 @@ pub(super) async fn prepare(
         .iter()
         .find(|found| found.name == NAME && found.labels.contains_key(labels::SYSTEM))
     {
+        if claims.is_empty() {
+            manager.forget_traffic().await?;
+        }
         services::remove(&own_context(context), NAME, &running.id).await?;
     }
     Ok(planned)

@@ -9,6 +9,7 @@ use crate::step_context::StepContext;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedTask;
 use hoist_engine::routers::{MOST_OLD, old_beyond};
+use hoist_engine::traffic::Figures;
 use hoist_engine::{Engine, EngineError, Engines, labels};
 use hoist_plan::ingress::old_routers::{self, LEAST_DRAIN};
 use hoist_plan::ingress::{ClaimedRoute, NAME};
@@ -43,6 +44,19 @@ pub(super) async fn left_after(
             return Ok(left);
         }
     }
+}
+
+/// Stores what they have counted, before the next change of the routers with this id deletes their logs.
+pub(super) async fn keep_counts(context: &StepContext, id: &str) -> Result<(), StepError> {
+    let manager = context.manager()?;
+    let keeping = async { Figures::keep_former(&context.engines, manager, &manager.tasks_of(&[id]).await?).await };
+    if let Err(error) = context.unless_interrupted(Box::pin(keeping)).await? {
+        context.events.note(format!(
+            "the counts of former routers cannot be stored: {}",
+            cause_chain(&error)
+        ));
+    }
+    Ok(())
 }
 
 /// Ends the oldest ones if the replacement of the current routers would exceed the bound.

@@ -26,6 +26,9 @@ pub struct AuditRecord {
     pub result: String,
     /// The hash of the previous record.
     pub previous: String,
+    /// What has failed, in fixed words.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
     /// The fields that a newer version of Hoist has added at the end. The hash covers them.
     #[serde(flatten)]
     pub unknown: serde_json::Map<String, serde_json::Value>,

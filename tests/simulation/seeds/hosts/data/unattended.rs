@@ -128,6 +128,7 @@ impl Lab {
             format: "json".to_owned(),
         };
         let receivers = [Receivers {
+            metrics: None,
             pool: "lab".to_owned(),
             webhooks: vec![webhook],
             heartbeat: Some(String::new()),
