@@ -16,6 +16,9 @@ pub enum Action {
     RollBackTo(u64),
     Drain(String),
     Activate(String),
+    /// A job.
+    Run(String),
+    BackUp,
 }
 
 impl Action {
@@ -45,6 +48,8 @@ impl Action {
             "revision" => Action::RollBackTo(number(u32::MAX.into())?),
             "drain" => Action::Drain(name()?),
             "activate" => Action::Activate(name()?),
+            "run" => Action::Run(name()?),
+            "backup" => Action::BackUp,
             other => return Err(format!("`{other}` is not an action")),
         })
     }
@@ -58,6 +63,8 @@ impl Action {
             Action::RollBackTo(number) => format!("Roll back to revision {number}"),
             Action::Drain(name) => format!("Drain {name}"),
             Action::Activate(name) => format!("Activate {name}"),
+            Action::Run(name) => format!("Start {name}"),
+            Action::BackUp => "Back up now".to_owned(),
         }
     }
 }

@@ -21,6 +21,7 @@ const LOG_LINES: usize = 2000;
 pub(crate) enum Topic {
     Pool,
     Loads,
+    Traffic,
     Losses,
     Plan,
     History(String),

@@ -18,7 +18,7 @@ const LETTER: usize = 8;
 /// Returns the points of a line in a square of 100, with the value at its top. `samples`: the age and
 /// the value of each, the oldest first.
 pub(crate) fn chart(samples: impl Iterator<Item = (Duration, f64)> + Clone, least: f64) -> Value {
-    let highest = samples.clone().map(|(_, value)| value * 1.1).fold(least, f64::max);
+    let highest = samples.clone().map(|(_, value)| value).fold(least, f64::max);
     let power = 10_f64.powi(highest.log10() as i32);
     let top = [1.0, 2.0, 5.0]
         .map(|step| step * power)

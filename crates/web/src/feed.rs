@@ -1,5 +1,7 @@
 //! Reads the topics that tabs show, and runs their actions.
 
+mod figures;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io::Write;
@@ -25,6 +27,7 @@ use hoist_deploy::pool::Pool;
 use hoist_deploy::{DeployError, Operator};
 use hoist_engine::LogOptions;
 use hoist_engine::error::cause_chain;
+use hoist_engine::traffic::Figures;
 
 const TICK: Duration = Duration::from_millis(50);
 /// The interval between two readings of the pool.
@@ -46,6 +49,8 @@ struct Feed<'a> {
     discovery_error: RefCell<Option<String>>,
     read_has_failed: Notify,
     overview: RefCell<Option<Overview>>,
+    /// `None` until they are read, and without routers.
+    figures: watch::Sender<Option<Figures>>,
     /// Changes with the file, and with each revision, lock, host and number of replicas.
     version: watch::Sender<String>,
 }
@@ -65,6 +70,7 @@ pub fn feed<'a>(
             project: project.into(),
             connection: Default::default(),
             overview: Default::default(),
+            figures: Default::default(),
             discovery_error: Default::default(),
             read_has_failed: Notify::new(),
             version: Default::default(),
@@ -133,6 +139,7 @@ impl Feed<'_> {
             if wanted.is_empty() {
                 self.connection.send_replace(None);
                 self.overview.take();
+                self.figures.send_replace(None);
             }
             for topic in wanted {
                 handles.entry(topic.clone()).or_insert_with(|| {
@@ -154,7 +161,12 @@ impl Feed<'_> {
         }
         let commands = self.commands;
         match &topic {
-            Topic::Pool => drop(tokio::join!(self.keep_connected(), self.read_pool())),
+            Topic::Pool => drop(tokio::join!(
+                self.keep_connected(),
+                self.read_pool(),
+                self.read_figures()
+            )),
+            Topic::Traffic => self.draw_traffic().await,
             Topic::Loads => self.read_loads().await,
             Topic::Usage(project, service) => self.read_usage(&topic, project, service).await,
             Topic::Log(project, service) => self.read_log(&topic, project, service).await,
@@ -268,6 +280,7 @@ impl Feed<'_> {
                     if let Some(error) = &*self.discovery_error.borrow() {
                         overview.note_old_connection(error);
                     }
+                    self.figures.borrow().iter().for_each(|own| overview.add_traffic(own));
                     let mut shown = view::pool(&overview, &self.commands.start());
                     shown["file_error"] = json!(file_error);
                     let version = version(&project, &overview) + &file_error.unwrap_or_default();

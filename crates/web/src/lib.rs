@@ -14,6 +14,7 @@ mod feed;
 mod guard;
 mod pages;
 mod server;
+mod traffic;
 mod view;
 
 use std::collections::BTreeMap;

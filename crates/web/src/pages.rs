@@ -52,14 +52,19 @@ impl Page {
     pub fn new(name: &str, fields: BTreeMap<String, String>) -> Result<Page, String> {
         let field = |key: &str| fields.get(key).cloned().unwrap_or_default();
         let mut topics = match name {
-            "overview" => vec![("loads", Topic::Loads)],
+            "overview" => vec![("loads", Topic::Loads), ("traffic", Topic::Traffic)],
             "project" => vec![("plan", Topic::Plan)],
             "service" => vec![
+                ("traffic", Topic::Traffic),
                 ("usage", Topic::Usage(field("name"), field("service"))),
                 ("log", Topic::Log(field("name"), field("service"))),
             ],
             "deployments" => vec![("history", Topic::History(field("name")))],
-            "host" => vec![("loads", Topic::Loads), ("losses", Topic::Losses)],
+            "host" => vec![
+                ("loads", Topic::Loads),
+                ("losses", Topic::Losses),
+                ("traffic", Topic::Traffic),
+            ],
             "action" => vec![("preview", Topic::Preview(Action::of(&fields)?))],
             "routes" | "activity" => Vec::new(),
             _ => return Err("there is no such page".to_owned()),

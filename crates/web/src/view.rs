@@ -187,7 +187,7 @@ pub(crate) fn history(project: &Project, mut history: History, commands: &dyn Co
             step.map(|step| step.map_or_else(|error| cause_chain(&error), |own| commands.difference(&own)));
         json!({
             "number": new.number, "at": new.at, "user": new.user, "machine": new.machine, "command": new.command,
-            "text": difference,
+            "text": difference, "errors": history.traffic.get(&new.number).map(|own| own.errors_text()),
         })
     });
     let failed = history.failed.iter().map(|one| json!({"at": one.at, "user": one.user, "machine": one.machine, "command": one.command, "text": one.reason}));

@@ -157,6 +157,9 @@ impl Commands for CommandLine<'_> {
             Action::RollBackTo(number) => format!("rollback --to {number}"),
             Action::Drain(name) => format!("hosts drain {name}"),
             Action::Activate(name) => format!("hosts activate {name}"),
+            // In the foreground, it would take the streams and signals of this process.
+            Action::Run(name) => format!("run --detach {name}"),
+            Action::BackUp => "backup now".to_owned(),
         }
     }
 
