@@ -1,10 +1,13 @@
-# Prometheus, with a node exporter on each of three hosts. README.md explains it.
+# Prometheus, with Hoist's metrics and a node exporter on each of three hosts. README.md explains it.
 name: monitoring
 
 x-hosts:
   lab:
     count: 3
     local: {}
+
+x-pool:
+  metrics: {secret: metrics_token}
 
 services:
   prometheus:
@@ -14,7 +17,8 @@ services:
     volumes:
       - ./config:/config:ro
       - metrics:/var/lib/prometheus
-    secrets: [admin_password]
+    secrets: [admin_password, metrics_token]
+    networks: [default, hoist-metrics]
     healthcheck:
       test: [CMD, curl, --fail, --silent, --config, /dev/shm/curl.conf, "http://127.0.0.1:9090/-/ready"]
       interval: 3s
@@ -32,9 +36,15 @@ services:
       - /proc:/host/proc:ro
       - /sys:/host/sys:ro
 
+networks:
+  hoist-metrics:
+    external: true
+
 volumes:
   metrics:
 
 secrets:
   admin_password:
     environment: ADMIN_PASSWORD
+  metrics_token:
+    environment: METRICS_TOKEN

@@ -7,3 +7,6 @@ groups:
       - alert: HostIsGone
         expr: group by (nodename) (node_uname_info offset 1h) unless group by (nodename) (node_uname_info)
         for: 2m
+      - alert: ReplicasAreMissing
+        expr: hoist_service_missing_replicas > 0
+        for: 5m

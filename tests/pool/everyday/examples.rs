@@ -34,6 +34,7 @@ fn deployed(pool: &Pool, example: &str) -> (PoolProject, String) {
     );
     project.set("DB_PASSWORD", PASSWORD);
     project.set("ADMIN_PASSWORD", PASSWORD);
+    project.set("METRICS_TOKEN", "token-of-the-example");
     for image in project.hoist(&["config", "--images"]).lines() {
         project.cleanup.image(image);
     }
@@ -116,6 +117,7 @@ fn monitoring(pool: &Pool) {
     };
     let query = "/api/v1/query?query=node_uname_info";
     shows(query, &["lab-1", "lab-2", "lab-3"]);
+    shows("/api/v1/query?query=hoist_service_missing_replicas", &["node-exporter"]);
     assert!(get(&address, query).unwrap_err().contains("401"));
 
     project.write(
@@ -125,4 +127,8 @@ fn monitoring(pool: &Pool) {
     project.hoist(&["up"]);
     project.hoist(&["kill", "-s", "HUP", "prometheus"]);
     shows("/api/v1/rules", &["Added"]);
+
+    // The metrics would outlive `down`.
+    project.compose("services: {none: {image: busybox, scale: 0}}");
+    project.hoist(&["up", "--remove-orphans"]);
 }
