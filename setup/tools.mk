@@ -3,7 +3,7 @@
 
 SECONDS ?= 600
 
-.PHONY: simulate simulated-waits planted-bugs record-version parity-table check-catalogue compare-compose fuzz bench bench-loader bench-placement
+.PHONY: simulate simulated-waits planted-bugs record-version parity-table check-catalogue compare-compose fuzz bench bench-loader bench-placement bench-traffic
 
 simulate: ## run commands on a simulated pool with faults (SEEDS=2000 FIRST_SEED=0 SCENARIO=Drain)
 	SEEDS=$${SEEDS:-2000} cargo test --locked --profile fast --test simulation seeds::invariants_hold -- --nocapture
@@ -45,3 +45,6 @@ bench-loader: ## compare loading times with docker compose and update their figu
 bench-placement: ## measure the placement of many replicas and update their figures
 	@setup/packages
 	@setup/bench-placement
+
+bench-traffic: setup ## measure what counting requests costs and update its figures
+	@setup/bench-traffic

@@ -11,5 +11,6 @@ mod faults;
 mod hosts;
 mod https;
 mod mission;
+mod traffic;
 mod ui;
 mod unattended;

@@ -32,7 +32,7 @@ struct Shop {
     faults: RefCell<Vec<String>>,
 }
 
-fn axe() -> String {
+pub fn axe() -> String {
     run(&mut Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/setup/axe")))
         .succeeds()
         .stdout
@@ -209,6 +209,9 @@ fn jobs(shop: &Shop) {
     browser.shows("tr", "succeeded");
     browser.shows("tr", "data\tnone yet");
     shop.examine("jobs");
+    browser.follow("button", "Back up now");
+    browser.shows(".command", "hoist backup now");
+    browser.shows("pre", "a snapshot");
     shop.project.compose(&format!("{file}\n{job}"));
 }
 

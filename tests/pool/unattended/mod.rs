@@ -15,7 +15,7 @@ mod verdicts;
 use hoist_test_support::{CommandResult, LocalHost, Project, json, try_inside};
 use serde_json::Value;
 
-use self::servers::Webhooks;
+pub use self::servers::Webhooks;
 
 /// A part of each password and each URL.
 const SECRET: &str = "swordfish";
