@@ -179,7 +179,8 @@ fn plan_names_the_orphan_that_holds_a_port() {
 #[test]
 fn successor_waits_for_the_port_of_a_replica_that_stops_slowly() {
     let rest =
-        "command: [sleep, '3600'], stop_grace_period: 40s, scale: 3, ports: [{target: 80, published: 81, mode: host}]";
+        "command: [sleep, '3600'], stop_grace_period: 40s, deploy: {replicas: 3, update_config: {parallelism: 0}},
+        ports: [{target: 80, published: 81, mode: host}]";
     let file = |version| File::Services(format!("services: {{web: {{image: 'nginx:1.{version}', {rest}}}}}").leak());
     without_shop(async |pool, state| {
         for version in [1, 2] {
