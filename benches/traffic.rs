@@ -41,7 +41,7 @@ async fn throughput(manager: &Engine) {
         .command
         .unwrap();
     let configuration = format!("CONFIGURATION={}", system.configs[0].content);
-    let script = include_str!("../setup/benchmarks/counting");
+    let script = include_str!("counting.sh");
     let mut words = vec![
         "run",
         "--rm",
