@@ -159,7 +159,7 @@ mod tests {
     use hoist_engine::observation::ObservedService;
 
     #[test]
-    fn certificates_and_backups_have_their_times_and_names_stay_text() {
+    fn certificates_and_backups_have_times_and_names_stay_text() {
         let mut view = View::default();
         let spec =
             from_value(json!({"TaskTemplate": {"ContainerSpec": {"Secrets": [{"SecretName": "served"}]}}})).unwrap();
