@@ -20,8 +20,8 @@ use hoist_engine::Observation;
 use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
 use hoist_engine::traffic::samples::INTERVAL;
 use hoist_engine::traffic::{Counts, Figures, HOUR, Route, Series, verdicts};
+use hoist_plan::Intent;
 use hoist_plan::operations::in_service::PreUpgradeState;
-use hoist_plan::{Intent, ServicePlan};
 
 /// The old version is judged by this many of its last requests. With more, an outage of its database just
 /// before the release would count against the new one.
@@ -265,19 +265,11 @@ impl Release<'_> {
         } = *self;
         let manager = context.manager()?;
         context.report_progress(name, ServiceProgress::RollingBack);
-        let mut spec = PreUpgradeState {
+        let before = PreUpgradeState {
             spec: old.spec.clone(),
             update_config: None,
-        }
-        .at_rollback_pace();
-        hoist_plan::swarm::pin::keep(&mut spec, new);
-        services::update(context, &ServicePlan::from_previous_spec(name, spec), &new.id).await?;
-        let own_pace = |found: &ObservedService| {
-            let mut spec = found.spec.clone();
-            spec.update_config.clone_from(&old.spec.update_config);
-            Some(spec)
         };
-        manager.modify_service(&new.id, own_pace).await?;
+        services::roll_back(context, name, new, &before, &[]).await?;
         previous_version::remove_unused(manager, &context.project.name, Some(name)).await?;
         ingress::settle(context).await?;
         routes::until_served(context, name, old).await?;

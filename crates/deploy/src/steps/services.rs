@@ -21,6 +21,7 @@ use hoist_engine::observation::{ObservedService, TaskState};
 use hoist_engine::services::{ServiceChange, covers};
 use hoist_engine::{Engine, Progress, labels, models};
 use hoist_plan::ServicePlan;
+use hoist_plan::operations::in_service::PreUpgradeState;
 use hoist_plan::swarm::replicas;
 
 /// How long scaling waits for an update. After that it goes ahead, because the update may be stuck.
@@ -265,5 +266,32 @@ pub(crate) async fn remove(context: &StepContext, service: &str, id: &str) -> Re
     // Tasks exist longer than their service, until their containers have stopped.
     context.wait_for_tasks(service, at_most(id, 0)).await?;
     context.report_progress(service, ServiceProgress::Removed);
+    Ok(())
+}
+
+/// Returns a service to an earlier version at the pace of its `rollback_config`. It has the labels `marks`
+/// until that has ended.
+pub(crate) async fn roll_back(
+    context: &StepContext,
+    name: &str,
+    found: &ObservedService,
+    before: &PreUpgradeState,
+    marks: &[(&str, &str)],
+) -> Result<(), StepError> {
+    let mut spec = before.at_rollback_pace();
+    hoist_plan::swarm::pin::keep(&mut spec, found);
+    spec.labels
+        .get_or_insert_default()
+        .extend(marks.iter().map(|&(label, value)| (label.to_owned(), value.to_owned())));
+    update(context, &ServicePlan::from_previous_spec(name, spec), &found.id).await?;
+    let finished = |found: &ObservedService| {
+        let mut spec = found.spec.clone();
+        spec.update_config.clone_from(&before.spec.update_config);
+        spec.labels
+            .get_or_insert_default()
+            .retain(|label, _| marks.iter().all(|(mark, _)| mark != label));
+        Some(spec)
+    };
+    context.manager()?.modify_service(&found.id, finished).await?;
     Ok(())
 }

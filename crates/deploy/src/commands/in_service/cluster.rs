@@ -10,7 +10,6 @@ use crate::wait::condition::none_stopping;
 use crate::wait::swarm_update;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{labels, models};
-use hoist_plan::ServicePlan;
 use hoist_plan::operations::in_service::state;
 
 /// Delay between batches of a cancelled upgrade, long enough that no further batch starts. Swarm
@@ -48,21 +47,9 @@ pub(super) async fn roll_back(context: &StepContext, service: &str, id: &str) ->
     }
     context.report_progress(service, ServiceProgress::RollingBack);
     let before = previous_version::of_service(manager, service, &found).await?;
-    let mut spec = before.at_rollback_pace();
-    hoist_plan::swarm::pin::keep(&mut spec, &found);
-    let own = spec.labels.get_or_insert_default();
-    for label in [labels::UPGRADED, labels::ROLLING_BACK] {
-        let kept = found.labels.get(labels::UPGRADED).cloned().unwrap_or_default();
-        own.insert(label.to_owned(), kept);
-    }
-    let planned = ServicePlan::from_previous_spec(service, spec);
-    services::update(context, &planned, id).await?;
-    // Restore the original update settings, which the rollback has overridden.
-    change(context, id, |spec| {
-        forget(spec);
-        spec.update_config = before.spec.update_config.clone();
-    })
-    .await?;
+    let kept = found.labels.get(labels::UPGRADED).map_or("", String::as_str);
+    let marks = [(labels::UPGRADED, kept), (labels::ROLLING_BACK, kept)];
+    services::roll_back(context, service, &found, &before, &marks).await?;
     previous_version::remove(context, service).await?;
     context.report_progress(service, ServiceProgress::RolledBack);
     Ok(())
