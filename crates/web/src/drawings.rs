@@ -26,13 +26,14 @@ pub(crate) fn chart(samples: impl Iterator<Item = (Duration, f64)> + Clone, leas
         .find(|top| *top >= highest)
         .unwrap_or(10.0 * power);
     let oldest = samples.clone().map(|(age, _)| age).max().unwrap_or_default();
+    let newest = samples.clone().map(|(age, _)| age).min().unwrap_or_default();
     let span = oldest.max(SHORTEST_SPAN);
     let x = |age: Duration| 100.0 - 100.0 * age.div_duration_f64(span);
     let points = samples
         .clone()
         .map(|(age, value)| format!("{:.1},{:.1} ", x(age), 100.0 - 100.0 * value / top));
     let points = String::from_iter(points);
-    json!({"points": points, "start": x(oldest), "top": top, "seconds": span.as_secs(), "now": samples.last().map(|(_, value)| value.abs())})
+    json!({"points": points, "start": x(oldest), "end": x(newest), "top": top, "seconds": span.as_secs(), "now": samples.last().map(|(_, value)| value.abs())})
 }
 
 /// Returns boxes and arrows, with each service left of those that it needs. `None` without any.

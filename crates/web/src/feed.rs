@@ -50,7 +50,7 @@ struct Feed<'a> {
     read_has_failed: Notify,
     overview: RefCell<Option<Overview>>,
     /// `None` until they are read, and without routers.
-    figures: watch::Sender<Option<Figures>>,
+    figures: watch::Sender<Option<Result<Figures, String>>>,
     /// Changes with the file, and with each revision, lock, host and number of replicas.
     version: watch::Sender<String>,
 }
@@ -280,7 +280,11 @@ impl Feed<'_> {
                     if let Some(error) = &*self.discovery_error.borrow() {
                         overview.note_old_connection(error);
                     }
-                    self.figures.borrow().iter().for_each(|own| overview.add_traffic(own));
+                    self.figures
+                        .borrow()
+                        .iter()
+                        .flatten()
+                        .for_each(|own| overview.add_traffic(own));
                     let mut shown = view::pool(&overview, &self.commands.start());
                     shown["file_error"] = json!(file_error);
                     let version = version(&project, &overview) + &file_error.unwrap_or_default();

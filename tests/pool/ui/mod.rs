@@ -108,7 +108,7 @@ fn logs(shop: &Shop) {
     browser.press("#search", "", "CART");
     browser.press("#replica", "", "web.2");
     // The filters and the focus outlast updates of the page.
-    browser.shows(".chart", "last 2");
+    browser.shows("#usage .chart", "last 2");
     assert_eq!(browser.evaluate("document.activeElement.id"), "replica");
     let shown = browser.evaluate("document.getElementById('log').innerText");
     let lines = Vec::from_iter(shown.as_str().unwrap().lines().filter(|line| !line.is_empty()));

@@ -10,6 +10,7 @@ use super::{Feed, PAUSE, text};
 use crate::board::Topic;
 use crate::traffic;
 use hoist_deploy::state::revisions::Revisions;
+use hoist_engine::error::cause_chain;
 use hoist_engine::traffic::{DAY, Figures, HOUR};
 
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -27,17 +28,20 @@ impl Feed<'_> {
                 continue;
             };
             // Starting anew drops what is older than a day.
-            let mut known = self
+            let known = self
                 .figures
                 .borrow()
                 .clone()
+                .and_then(Result::ok)
                 .filter(|own| own.now - own.since < DAY + 2 * HOUR);
-            match &mut known {
-                Some(own) => own.update(&engines, |_| ()).await,
-                // The pool's own topic reports a manager that does not answer.
-                None => known = Figures::read(&engines, DAY).await.ok(),
-            }
-            self.figures.send_replace(known);
+            let read = match known {
+                Some(mut own) => {
+                    own.update(&engines, |_| ()).await;
+                    Ok(own)
+                }
+                None => Figures::read(&engines, DAY).await.map_err(|error| cause_chain(&error)),
+            };
+            self.figures.send_replace(Some(read));
             sleep(INTERVAL).await;
         }
     }
@@ -70,6 +74,8 @@ impl Feed<'_> {
         let (figures, overview) = (self.figures.borrow(), self.overview.borrow());
         Ok(figures
             .as_ref()
+            .map(Result::as_ref)
+            .transpose()?
             .zip(overview.as_ref())
             .map(|(figures, overview)| traffic::charts(figures, overview, &revisions))
             .into())
