@@ -110,7 +110,7 @@ async fn fill_history(manager: &Engine, hosts: &[String], routes: &[Route]) -> u
             .traffic_pages()
             .await
             .unwrap()
-            .all(|page| page.history.routes.len() == routes.len())
+            .all(|page| page.unwrap().history.routes.len() == routes.len())
     );
     println!("| history in the cluster | {:.2} MB | under 1 MB |", bytes as f64 / 1e6);
     writes
@@ -198,6 +198,6 @@ async fn main() {
     throughput(manager).await;
     let writes = fill_history(manager, &hosts, &routes).await;
     memory(&simulation, &routes).await;
-    let last = manager.traffic_pages().await.unwrap().next_back().unwrap();
+    let last = manager.traffic_pages().await.unwrap().next_back().unwrap().unwrap();
     assert_eq!((last.writes, last.history.hosts.len()), (writes + 1, hosts.len()));
 }

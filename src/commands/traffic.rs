@@ -71,6 +71,7 @@ pub async fn traffic(arguments: TrafficArguments, settings: &Settings, output: &
         for (host, reason) in &report.missing {
             output.warning(&format!("requests through host `{host}` are missing: {reason}"), None);
         }
+        report.damaged.iter().for_each(|text| output.warning(text, None));
         if !arguments.watch || output.is_closed(Stream::Stdout) {
             return Ok(());
         }

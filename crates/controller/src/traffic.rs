@@ -89,7 +89,7 @@ impl Recorder<'_> {
         let pages = self.engine.traffic_pages().await?;
         let own = &mut *self.recorded.lock();
         (own.history, own.page, own.finished, own.is_current) = Default::default();
-        for mut page in pages {
+        for mut page in pages.filter_map(|page| page.inspect_err(|text| tracing::warn!("{text}")).ok()) {
             own.history.join(std::mem::take(&mut page.history));
             own.page = page;
             own.shrink(now);

@@ -48,7 +48,7 @@ pub use system::{System, SystemConfig, system, system_on};
 pub use validate::valid_claims;
 
 pub(super) use certificates::missing as missing_certificates;
-pub(super) use claims::{of_service, parse_label};
+pub(super) use claims::of_service;
 pub(super) use difference::{certificates, check, connect_routers_first, release_port, settle, settle_with_notes};
 pub(super) use other_projects::is_their_change;
 pub(super) use system::secret_reference;

@@ -176,7 +176,14 @@ fn controllers_that_overlap_and_end_count_and_alert_once() {
                     .requests(),
                 sent
             );
-            let writes = manager.traffic_pages().await.unwrap().next_back().unwrap().writes;
+            let writes = manager
+                .traffic_pages()
+                .await
+                .unwrap()
+                .next_back()
+                .unwrap()
+                .unwrap()
+                .writes;
             assert!((3..=4).contains(&writes), "{writes} writes in a quarter of an hour");
         };
         pool.client("controller").run(Box::pin(work)).await.unwrap();
@@ -184,7 +191,7 @@ fn controllers_that_overlap_and_end_count_and_alert_once() {
 }
 
 #[tokio::test]
-async fn recorded_page_of_format_1_opens() {
+async fn recorded_page_of_format_1_opens_and_a_damaged_one_is_named() {
     let simulation = Simulation::cluster(&["lab-1"]).await;
     let manager = simulation.engines().manager.unwrap();
     let own = [(
@@ -195,8 +202,16 @@ async fn recorded_page_of_format_1_opens() {
         .create_config("hoist-traffic-0", &own.into(), b"-")
         .await
         .unwrap();
-    let page = manager.traffic_pages().await.unwrap().next().unwrap();
+    let page = manager.traffic_pages().await.unwrap().next().unwrap().unwrap();
     let sum: Counts = page.history.routes.values().flat_map(|own| own.values()).sum();
     assert_eq!([sum.requests(), sum.refused(), sum.failed()], [10604, 321, 926]);
     assert_eq!((page.history.hosts.len(), page.cursors.len()), (3, 9));
+
+    let damaged = [("dev.hoist.traffic-1".to_owned(), "cut".to_owned())];
+    let id = manager
+        .create_config("hoist-traffic-1", &damaged.into(), b"-")
+        .await
+        .unwrap();
+    let found = Figures::read(&simulation.engines(), DAY).await.unwrap().damaged;
+    assert!(found.len() == 1 && found[0].contains(&id), "{found:?}");
 }

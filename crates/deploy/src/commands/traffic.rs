@@ -20,6 +20,8 @@ pub struct Report {
     pub routes: Vec<(Route, Counts)>,
     /// The hosts whose newest requests it lacks, each with the reason.
     pub missing: BTreeMap<String, String>,
+    /// A sentence for each stored part that cannot be read.
+    pub damaged: Vec<String>,
 }
 
 async fn routes(project: &str, engines: &Engines) -> Result<Vec<Route>, EngineError> {
@@ -55,6 +57,7 @@ pub async fn report(selection: &Selection, pool: &Pool, seconds: i64) -> Result<
         span: figures.start()..figures.now,
         routes: routes.iter().map(counted).collect(),
         missing: figures.missing,
+        damaged: figures.damaged,
     })
 }
 

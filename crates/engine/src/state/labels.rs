@@ -269,3 +269,13 @@ pub fn is_one_off(labels: &BTreeMap<String, String>) -> bool {
         .get(ONE_OFF)
         .is_some_and(|value| value.eq_ignore_ascii_case("true"))
 }
+
+/// Returns the list of routes in the label [`INGRESS`], of either format.
+pub fn routes_in(label: &str) -> serde_json::Result<serde_json::Value> {
+    let mut whole: serde_json::Value = serde_json::from_str(label)?;
+    Ok(if whole["format"] == 2 {
+        whole["routes"].take()
+    } else {
+        whole
+    })
+}

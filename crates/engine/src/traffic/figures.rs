@@ -25,6 +25,8 @@ pub struct Figures {
     pub now: i64,
     /// The hosts whose newest figures are missing, each with the reason.
     pub missing: BTreeMap<String, String>,
+    /// A sentence for each stored page that cannot be read.
+    pub damaged: Vec<String>,
     cursors: Cursors,
     /// The newest router of each host is left out.
     only_former: bool,
@@ -47,7 +49,10 @@ impl Figures {
         };
         let (pages, now) = tokio::join!(manager.traffic_pages(), Figures::clock(engines));
         let since = now - seconds.clamp(0, DAY);
-        let pages = Vec::from_iter(pages?.rev().take_while(|page| page.written >= since - HOUR));
+        let readable = pages?
+            .rev()
+            .filter_map(|page| page.map_err(|text| own.damaged.push(text)).ok());
+        let pages = Vec::from_iter(readable.take_while(|page| page.written >= since - HOUR));
         for page in pages.into_iter().rev() {
             own.history.join(page.history);
             own.cursors = page.cursors;
@@ -60,7 +65,7 @@ impl Figures {
     /// Stores the lines of former routers, whose logs Swarm deletes when it replaces the present ones.
     pub async fn keep_former(engines: &Engines, manager: &Engine, tasks: &[ObservedTask]) -> Result<(), EngineError> {
         let (pages, now) = tokio::join!(manager.traffic_pages(), Figures::clock(engines));
-        let mut page = pages?.next_back().unwrap_or_default().next(now);
+        let mut page = pages?.flatten().next_back().unwrap_or_default().next(now);
         let mut own = Figures {
             cursors: page.cursors,
             only_former: true,

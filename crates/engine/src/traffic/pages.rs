@@ -108,14 +108,20 @@ impl Page {
 }
 
 impl Engine {
-    /// Returns the pages, the oldest first. Each is unpacked when it is needed.
-    pub async fn traffic_pages(&self) -> Result<impl DoubleEndedIterator<Item = Page> + use<>, EngineError> {
+    /// Returns the pages, the oldest first, or a sentence for one that is damaged. Each is unpacked when it is needed.
+    pub async fn traffic_pages(
+        &self,
+    ) -> Result<impl DoubleEndedIterator<Item = Result<Page, String>> + use<>, EngineError> {
         let mut all = self.versioned_configs(&[labels::TRAFFIC]).await?;
         all.sort_by(|one, other| other.is_older_than(one).cmp(&one.is_older_than(other)));
-        Ok(all.into_iter().filter_map(|config| Page::of(&config)))
+        let damaged = |name| format!("up to an hour of the traffic is missing: config `{name}` cannot be read");
+        Ok(all
+            .into_iter()
+            .map(move |config| Page::of(&config).ok_or_else(|| damaged(config.id))))
     }
 
     /// Stores what is new since the write before. Returns false if another writer has made this write.
+    /// A damaged page is replaced when its turn comes, like one from the day before.
     pub async fn store_traffic(&self, mut new: Page) -> Result<bool, EngineError> {
         let name = format!("hoist-traffic-{}", new.number % PAGES);
         let read = self.versioned_config(&name).await?;

@@ -45,8 +45,8 @@ impl Route {
         let mut by_key = std::collections::BTreeMap::new();
         for found in services {
             let label = |name| found.labels.get(name).map_or("", String::as_str);
-            let whole: Value = serde_json::from_str(label(labels::INGRESS)).unwrap_or_default();
-            for route in whole.get("routes").unwrap_or(&whole).as_array().into_iter().flatten() {
+            let routes = labels::routes_in(label(labels::INGRESS)).unwrap_or_default();
+            for route in routes.as_array().into_iter().flatten() {
                 let route = Route::new(label(labels::PROJECT), label(labels::SERVICE), route);
                 by_key.insert(route.key.clone(), route);
             }

@@ -7,6 +7,8 @@ use super::{Counts, HOUR, MINUTE, Series, Usage, percent};
 
 /// The longest time whose requests count as the present ones.
 pub const PRESENT: i64 = 15 * MINUTE;
+/// A disk is nearly full with less than this percentage and these bytes free.
+pub const LEAST_FREE: (u64, u64) = (10, 10 << 30);
 /// The time over which the growth of a disk is measured.
 const TREND: i64 = HOUR;
 /// Fewer errors are no problem.
@@ -111,7 +113,7 @@ pub fn of_disk(series: &Series<Usage>, now: i64) -> Verdict {
         hours(speeds.iter().sum::<f64>() / 3.0),
     );
     let (least, text) = (
-        (size / 10.0).min(10e9),
+        (size * LEAST_FREE.0 as f64 / 100.0).min(LEAST_FREE.1 as f64),
         format!("{:.1} of {:.1} GB free", free / 1e9, size / 1e9),
     );
     if free < least {

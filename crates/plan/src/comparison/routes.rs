@@ -46,7 +46,7 @@ pub(crate) fn differences<'a>(
     };
     let read = |label: Option<&String>| {
         let routes: Value = label
-            .and_then(|label| crate::ingress::parse_label(label).ok())
+            .and_then(|label| labels::routes_in(label).ok())
             .unwrap_or_default();
         Attributes::of(&json!({"routes": routes}), RULES, consequence)
     };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::error::IngressError;
 use super::options::{RouteOptions, SecretKind, is_default};
@@ -100,16 +100,6 @@ impl Claim {
             false => json!({"format": 2, "routes": self.routes}).to_string(),
         }
     }
-}
-
-/// Returns the list of routes in a label of either format.
-pub(crate) fn parse_label(label: &str) -> serde_json::Result<Value> {
-    let mut whole: Value = serde_json::from_str(label)?;
-    Ok(if whole["format"] == 2 {
-        whole["routes"].take()
-    } else {
-        whole
-    })
 }
 
 impl ClaimedRoute {
@@ -255,7 +245,7 @@ pub fn claims(services: &[ObservedService]) -> Result<Vec<Claim>, IngressError> 
         let Some(label) = service.labels.get(labels::INGRESS) else {
             continue;
         };
-        let routes = parse_label(label)
+        let routes = labels::routes_in(label)
             .and_then(serde_json::from_value)
             .map_err(|error| IngressError::Unreadable {
                 service: service.name.clone(),

@@ -3,6 +3,7 @@
 use super::examination::{Examination, ExaminedHost, FileSystem, HostHealth};
 use super::{Check, Finding, Severity, on_host, some_of, word};
 use hoist_engine::quorum::QuorumAnswer;
+use hoist_engine::traffic::verdicts::LEAST_FREE;
 
 const DAY: i64 = 24 * 60 * 60;
 const MEBIBYTE: u64 = 1 << 20;
@@ -213,7 +214,7 @@ fn capacity(host: &str, found: &FileSystem) -> impl Iterator<Item = Finding> {
         }
         _ => format!("hoist image prune --host {}", word(host)),
     };
-    let (error, warning) = ((2, 1024 * MEBIBYTE), (10, 10 * 1024 * MEBIBYTE));
+    let (error, warning) = ((2, 1024 * MEBIBYTE), LEAST_FREE);
     let disk = scarcity(found.free_bytes, found.bytes, error, warning).map(|severity| {
         let (free, total) = (found.free_bytes / MEBIBYTE, found.bytes / MEBIBYTE);
         let state = if severity == Severity::Error {
