@@ -17,6 +17,8 @@ use hoist_engine::{EngineError, ImageName, Progress};
 use hoist_plan::pre_start::{HookPlan, HookRuntime};
 use hoist_plan::{ContainerPlan, ServicePlan};
 
+const MOST_STARTS: usize = 3;
+
 /// The reason and the last output of a hook that has failed.
 type Failure = Option<(String, Vec<String>)>;
 
@@ -65,7 +67,18 @@ async fn provide(context: &StepContext, hook: &HookPlan, image: &ImageName) -> R
     from_hosts::provide(context, image, &format!("{}.pre_start", hook.service), &hosts).await
 }
 
+/// A busy engine sometimes fails to mount secrets (moby/moby#48783). The hook has not run then, so it may start again.
 async fn as_service(context: &StepContext, planned: &ServicePlan, running: &str) -> Result<Failure, StepError> {
+    for _ in 1..MOST_STARTS {
+        match as_task(context, planned, running).await? {
+            Some((reason, _)) if reason.starts_with("cannot start: unable to remount dir as readonly") => {}
+            outcome => return Ok(outcome),
+        }
+    }
+    as_task(context, planned, running).await
+}
+
+async fn as_task(context: &StepContext, planned: &ServicePlan, running: &str) -> Result<Failure, StepError> {
     let service = planned.service.as_str();
     let id = trial::create(context, service, services::with_image(context, planned)).await?;
     let ended = || async {

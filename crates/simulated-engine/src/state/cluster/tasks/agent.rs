@@ -94,7 +94,10 @@ impl State {
             return self.fail(id, SimulatedTaskState::Failed, error);
         };
         if self.hosts[host].containers[&container].state == RunState::Created
-            && let Err(refusal) = self.run(host, &container)
+            && let Err(refusal) = self
+                .prepared_for(host, "task")
+                .transpose()
+                .and_then(|_| self.run(host, &container))
         {
             let error = format!("starting container failed: {}", refusal.message);
             return self.fail(id, SimulatedTaskState::Failed, error);

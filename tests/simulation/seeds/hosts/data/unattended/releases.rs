@@ -276,3 +276,23 @@ fn release_says_that_it_could_not_measure_the_memory() {
         assert!(lab.has_noted("replaces 1 of 6 replicas at a time: the hosts did not report"));
     });
 }
+
+#[test]
+fn hook_starts_again_if_the_engine_fails_to_mount_secrets() {
+    let web = "web: {image: 'app:1', pre_start: [{command: ['true']}], deploy: {placement: {constraints: [node.hostname == lab-1]}}}";
+    deployed(1, web, "", async |lab| {
+        let busy = "unable to remount dir as readonly: device or resource busy";
+        for (message, times, succeeds) in [("no such file", 1, false), (busy, 3, false), (busy, 2, true)] {
+            let refusal = hoist_simulated_engine::Refusal {
+                status: 500,
+                message: message.to_owned(),
+            };
+            lab.world
+                .pool
+                .with(|state| state.answer_instead("lab-1", "task", times, Err(refusal)));
+            lab.write(&web.replace(":1", ":2"), "");
+            let ending = lab.up(UpOptions::default()).await;
+            assert_eq!(ending == Ending::Succeeded, succeeds, "{ending:?}");
+        }
+    });
+}
