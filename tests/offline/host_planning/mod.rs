@@ -404,6 +404,34 @@ fn stopped_host_lacks_only_new_images() {
 }
 
 #[test]
+fn stopped_host_has_an_image_that_runs_under_an_alias() {
+    let (mut web, name) = (service("web", Some(1), &[]), ImageName::parse("web"));
+    let alias = hoist::plan::resources::own_names::of_builds("shop", &name, &["sha256:classic"]);
+    web.spec
+        .task_template
+        .get_or_insert_default()
+        .container_spec
+        .get_or_insert_default()
+        .image = Some(alias.to_string());
+    let images = [&name, &alias].map(|own| {
+        (
+            own.clone(),
+            ObservedImage {
+                id: "sha256:containerd".into(),
+                digest: None,
+            },
+        )
+    });
+    let mut observed = Observation {
+        services: vec![web],
+        images: [("lab-1".into(), images.into())].into(),
+        ..Observation::default()
+    };
+    apply_host_changes(&mut observed, &second_is_stopped());
+    assert!(hosts_without_image(&observed, &name, alias.as_str(), ["lab-2".to_owned()].into_iter()).is_empty());
+}
+
+#[test]
 fn plan_notes_describe_effects_of_engine_restarts() {
     let mut db = service("db", Some(1), &[]);
     db.labels.insert(labels::PINNED_TO.to_owned(), "lab-2".to_owned());

@@ -236,13 +236,16 @@ pub fn apply_host_changes(observed: &mut Observation, difference: &HostDifferenc
 /// Assumes that hosts that cannot be asked still have the images that services already run.
 fn assume_images(observed: &mut Observation, difference: &HostDifference) {
     let running: Vec<_> = observed.services.iter().filter_map(images::image_of).collect();
-    let deployed: BTreeMap<_, _> = observed
-        .images
-        .values()
-        .flatten()
-        .filter(|(_, image)| running.iter().any(|name| name.as_str() == image.id))
-        .map(|(name, image)| (name.clone(), image.clone()))
-        .collect();
+    let mut deployed = BTreeMap::new();
+    for found in observed.images.values() {
+        // A service names its image by the id, or by an alias if the image stores differ.
+        let is_run = |id: &String| {
+            running
+                .iter()
+                .any(|name| name.as_str() == id || found.get(name).is_some_and(|own| own.id == *id))
+        };
+        deployed.extend(found.clone().into_iter().filter(|(_, image)| is_run(&image.id)));
+    }
     let silent = observed.unreachable.iter().map(|(host, _)| host);
     for host in difference.stopped.iter().chain(silent) {
         observed.images.insert(host.clone(), deployed.clone());
