@@ -66,11 +66,16 @@ impl Cloud {
         cloud
     }
 
-    /// Starts Octavia too, and gives this machine a route to the floating IPs for as long as the uplink exists.
-    pub fn start_octavia(&self) {
+    /// Starts the service that this variable of the lab stands for.
+    pub fn start_optional(&self, variable: &str) {
         let mut up = Command::new(lab().join("up"));
         up.env("LAB_HOOK", lab().join("hosts/booted-host"));
-        run(up.envs([("LAB_NETNS", NAMESPACE), ("LAB_OCTAVIA", "1")])).succeeds();
+        run(up.envs([("LAB_NETNS", NAMESPACE), (variable, "1")])).succeeds();
+    }
+
+    /// Starts Octavia too, and gives this machine a route to the floating IPs for as long as the uplink exists.
+    pub fn start_octavia(&self) {
+        self.start_optional("LAB_OCTAVIA");
         for route in [
             "-n lab route replace unreachable 198.51.100.0/24",
             "route replace 198.51.100.0/24 via 10.201.0.2",
