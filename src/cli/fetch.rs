@@ -96,12 +96,7 @@ pub(super) fn secrets(project: &mut Project, all: bool, environment: &Environmen
     let secrets = project.secrets.iter_mut().filter(|(key, _)| used.contains(*key));
     let receivers = project
         .notify
-        .webhooks
-        .iter_mut()
-        .map(|(own, _)| own)
-        .chain(&mut project.notify.heartbeat)
-        .chain(&mut project.notify.metrics);
-    let receivers = receivers
+        .sources()
         .filter(|_| all && !project.hosts.is_empty())
         .map(|own| ("a secret of `x-pool`".to_owned(), own));
     for (subject, source) in secrets

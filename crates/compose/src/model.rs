@@ -45,7 +45,7 @@ pub use openstack::{
     Bastion, BootVolume, Cidr, CloudInterface, CloudName, CloudNetwork, CloudRouter, FloatingIp, IpVersion, NamedBy,
     NewNetwork, Openstack, ServerGroup, ServerGroupPolicy, ZONE_LABEL,
 };
-pub use unattended::{Backup, Concurrency, Dump, Job, Notify};
+pub use unattended::{Backup, Concurrency, DnsZone, Dump, Job, Notify};
 pub use volume::Volume;
 pub use watch::{WatchAction, WatchRule};
 

@@ -166,11 +166,16 @@ pub(crate) fn hosts_part(tree: &Node) -> String {
     to_store(Json::Object(stated.collect()))
 }
 
-/// Returns a file that loads again. It lacks the receivers of alerts, whose URLs may have tokens.
+/// Returns a file that loads again. It lacks all of [`crate::model::Notify`]: URLs may have tokens, and the secrets may
+/// be missing.
 fn to_store(mut data: Json) -> String {
     let mut take = |key| data.get_mut("x-pool")?.as_object_mut()?.shift_remove(key);
     let (webhooks, heartbeat) = (take("notify").unwrap_or_default(), take("heartbeat"));
     take("metrics");
+    take("dns");
+    if let Some(Json::Object(acme)) = data.pointer_mut("/x-pool/acme") {
+        acme.shift_remove("external_account");
+    }
     let urls = Vec::from_iter(
         webhooks
             .as_array()

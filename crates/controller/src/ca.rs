@@ -14,9 +14,11 @@ use instant_acme::{
 use rustls_pki_types::PrivatePkcs8KeyDer;
 use tokio::sync::Mutex;
 
+use crate::dns::challenges::Place;
 use crate::keys::{self, NewSecret};
-use crate::{Failure, now, read};
-use hoist_engine::acme::{self, Certificate, Issuer};
+use crate::{Failure, external_account, now, read};
+use hoist_engine::Engine;
+use hoist_engine::acme::{self, Certificate, ExternalAccount, Issuer};
 use hoist_engine::error::cause_chain;
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(20);
@@ -36,6 +38,9 @@ pub(crate) enum OrderError {
     /// The order can continue later.
     #[error("{0}")]
     Unavailable(String),
+    /// A wildcard has no place for DNS-01, so the CA was not asked.
+    #[error("{0}")]
+    NoPlace(String),
     #[error("the CA refuses its own nonces")]
     Nonce,
 }
@@ -116,12 +121,13 @@ fn renewal_id(certificate: &Certificate) -> Option<CertificateIdentifier<'_>> {
 pub(crate) struct Ca {
     pub issuer: Issuer,
     key: Vec<u8>,
+    external: Option<ExternalAccount>,
     http: Http,
     account: Mutex<Option<Account>>,
 }
 
 impl Ca {
-    pub(crate) fn new(issuer: &Issuer) -> Result<Ca, Failure> {
+    pub(crate) fn new(issuer: &Issuer, external: Option<ExternalAccount>) -> Result<Ca, Failure> {
         let secret = |name: &str| read(&format!("/run/secrets/{name}"));
         let roots = match &issuer.ca {
             Some(name) => reqwest::Certificate::from_pem_bundle(&secret(name)?)?,
@@ -135,6 +141,7 @@ impl Ca {
         Ok(Ca {
             issuer: issuer.clone(),
             key: secret(acme::ACCOUNT)?,
+            external,
             http: Http {
                 client,
                 retry_at: Arc::default(),
@@ -157,9 +164,30 @@ impl Ca {
             return Ok(account.clone());
         }
         let der = PrivatePkcs8KeyDer::from(self.key.clone());
-        let key = (Key::from_pkcs8_der(der.clone_key())?, der.into());
-        let builder = Account::builder_with_http(Box::new(self.http.clone()));
-        let (account, _) = builder.create_from_key(key, self.issuer.directory.clone()).await?;
+        let key = || Key::from_pkcs8_der(der.clone_key()).map(|own| (own, der.clone_key().into()));
+        let (builder, directory) = (
+            || Account::builder_with_http(Box::new(self.http.clone())),
+            || self.issuer.directory.clone(),
+        );
+        let (account, _) = match &self.external {
+            None => builder().create_from_key(key()?, directory()).await?,
+            // Some CAs accept a binding only once.
+            Some(external) => match builder().from_key(key()?, directory()).await {
+                Err(Error::Api(_)) => {
+                    let registering = external_account::register(
+                        &self.http.client,
+                        &self.key,
+                        external,
+                        self.issuer.email.as_deref(),
+                    );
+                    if let Some(problem) = registering.await.map_err(Error::Other)? {
+                        return Err(Error::Api(problem));
+                    }
+                    builder().from_key(key()?, directory()).await?
+                }
+                found => found?,
+            },
+        };
         if let Some(email) = &self.issuer.email {
             account.update_contacts(&[&format!("mailto:{email}")]).await?;
         }
@@ -197,8 +225,14 @@ impl Ca {
         Ok(order.await?.url().to_owned())
     }
 
-    /// Takes an order from any state to its certificate.
-    pub(crate) async fn finish(&self, name: &str, url: &str) -> Result<NewSecret, OrderError> {
+    /// Takes an order from any state to its certificate. Without a `place` for DNS-01, it uses HTTP-01.
+    pub(crate) async fn finish(
+        &self,
+        name: &str,
+        url: &str,
+        engine: &Engine,
+        place: Option<&Place<'_>>,
+    ) -> Result<NewSecret, OrderError> {
         let unusable = |error: Failure| OrderError::Unavailable(cause_chain(&*error));
         let key = keys::of_order(&self.key, url).map_err(unusable)?;
         let request = keys::parameters(name).and_then(|own| own.serialize_request(&key));
@@ -206,7 +240,7 @@ impl Ca {
         let chain = despite_nonces(async || {
             let mut order = self.account().await?.order(url.to_owned()).await?;
             if order.state().status == OrderStatus::Pending {
-                validate(&mut order).await?;
+                validate(&mut order, engine, place).await?;
             }
             match order.state().status {
                 OrderStatus::Invalid => return Err(OrderError::Validation(why_invalid(&mut order).await?)),
@@ -226,16 +260,33 @@ impl Ca {
     }
 }
 
-/// Lets the CA ask the routers, which need no preparation. Afterwards the order is ready or invalid.
-async fn validate(order: &mut Order) -> Result<(), OrderError> {
+/// Lets the CA ask DNS, or the routers, which need no preparation. Afterwards the order is ready or invalid.
+async fn validate(order: &mut Order, engine: &Engine, place: Option<&Place<'_>>) -> Result<(), OrderError> {
+    let url = order.url().to_owned();
     let mut all = order.authorizations();
     while let Some(mut authorization) = all.next().await.transpose()? {
         if authorization.status != AuthorizationStatus::Pending {
             continue;
         }
-        let Some(mut challenge) = authorization.challenge(ChallengeType::Http01) else {
-            return Err(OrderError::Refused("the CA offers no HTTP-01 challenge".to_owned()));
+        let place = place.filter(|_| {
+            authorization
+                .challenges
+                .iter()
+                .any(|own| own.r#type == ChallengeType::Dns01)
+        });
+        let Some(mut challenge) =
+            authorization.challenge(place.map_or(ChallengeType::Http01, |_| ChallengeType::Dns01))
+        else {
+            return Err(OrderError::Refused(
+                "the CA offers no challenge that the pool can answer".to_owned(),
+            ));
         };
+        if let Some(place) = place {
+            let published = place
+                .publish(engine, &url, &challenge.key_authorization().dns_value())
+                .await;
+            published.map_err(|error| OrderError::Unavailable(format!("DNS-01: {error}")))?;
+        }
         if challenge.status == ChallengeStatus::Pending
             && let Err(error) = challenge.set_ready().await
         {
@@ -256,7 +307,13 @@ async fn why_invalid(order: &mut Order) -> Result<String, Error> {
     let mut problem = order.state().error.clone();
     if let Some(mut authorization) = order.authorizations().next().await.transpose()? {
         let challenges = &authorization.refresh().await?.challenges;
-        problem = challenges.iter().find_map(|one| one.error.clone()).or(problem);
+        match challenges
+            .iter()
+            .find_map(|one| Some((&one.r#type, one.error.as_ref()?)))
+        {
+            Some((ChallengeType::Dns01, own)) => return Ok(format!("DNS-01: {}", text_of(own))),
+            found => problem = found.map(|(_, own)| own.clone()).or(problem),
+        }
     }
     Ok(problem
         .as_ref()

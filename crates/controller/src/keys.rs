@@ -38,13 +38,17 @@ impl NewSecret {
     }
 }
 
+/// Returns a public key of P-256, with its fields in the order of a thumbprint.
+pub(crate) fn as_jwk(point: &[u8]) -> serde_json::Value {
+    // The first byte says that both coordinates follow.
+    let (x, y) = point[1..].split_at(32);
+    json!({"crv": "P-256", "kty": "EC", "x": URL_SAFE_NO_PAD.encode(x), "y": URL_SAFE_NO_PAD.encode(y)})
+}
+
 /// Returns a new account key, with its thumbprint (RFC 7638).
 pub fn account() -> Result<NewSecret, Failure> {
     let key = KeyPair::generate()?;
-    // The first byte says that both coordinates follow.
-    let (x, y) = key.public_key_raw()[1..].split_at(32);
-    let (x, y) = (URL_SAFE_NO_PAD.encode(x), URL_SAFE_NO_PAD.encode(y));
-    let public = format!(r#"{{"crv":"P-256","kty":"EC","x":"{x}","y":"{y}"}}"#);
+    let public = as_jwk(key.public_key_raw()).to_string();
     Ok(NewSecret {
         name: acme::ACCOUNT.to_owned(),
         description: URL_SAFE_NO_PAD.encode(digest::digest(&digest::SHA256, public.as_bytes())),

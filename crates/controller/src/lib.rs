@@ -1,12 +1,14 @@
-//! The controller: renews certificates, starts scheduled jobs and backups, records traffic, and sends alerts.
+//! The controller: keeps certificates and DNS records, starts jobs and backups, records traffic, and sends alerts.
 //!
-//! It runs on a manager, calls only its engine, CAs and webhooks, and listens only for `x-pool.metrics`. Its
+//! It runs on a manager, calls only its engine, CAs, DNS and webhooks, and listens only for `x-pool.metrics`. Its
 //! state is in the cluster ([`hoist_engine::acme`], [`hoist_engine::jobs`], [`hoist_engine::alerts`],
-//! [`hoist_engine::traffic::pages`]), so it may be killed at any time, and two may run at once.
+//! [`hoist_engine::dns`], [`hoist_engine::traffic::pages`]), so it may be killed at any time, and two may run at once.
 
 mod alerts;
 mod ca;
+pub mod dns;
 mod dump;
+pub mod external_account;
 mod forward;
 mod jobs;
 pub mod keys;
@@ -32,6 +34,9 @@ use hoist_engine::{Endpoint, Engine, Signer, acme, labels};
 const NAME: &str = "hoist-controller";
 /// The pause between two rounds.
 const INTERVAL: Duration = Duration::from_secs(2);
+
+/// A call to a leader that has died may never end.
+const CALL_LIMIT: Duration = Duration::from_secs(15);
 
 /// An error that is only logged or shown.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
@@ -82,9 +87,11 @@ async fn run() -> Result<(), Failure> {
         tracing::warn!("{object} has no valid MAC")
     }));
     let (receivers, outside) = (receivers()?, outside::Internet::new()?);
+    let zones = dns::Zones::new(&receivers)?;
     tracing::info!("started, version {}", env!("CARGO_PKG_VERSION"));
     tokio::select! {
-        outcome = renew(&engine, &wanted), if !wanted.is_empty() => outcome,
+        outcome = renew(&engine, &wanted, &receivers, &zones), if !wanted.is_empty() => outcome,
+        () = dns::run(&engine, &zones, &wanted), if !zones.is_empty() => Ok(()),
         () = watch::run(&engine, &receivers, &wanted, &outside) => Ok(()),
     }
 }
@@ -96,8 +103,13 @@ fn receivers() -> Result<Vec<Receivers>, Failure> {
         .collect()
 }
 
-async fn renew(engine: &Engine, wanted: &[acme::Wanted]) -> Result<(), Failure> {
-    let mut renewals = renewals::Renewals::new(engine, wanted)?;
+async fn renew(
+    engine: &Engine,
+    wanted: &[acme::Wanted],
+    receivers: &[Receivers],
+    zones: &dns::Zones,
+) -> Result<(), Failure> {
+    let mut renewals = renewals::Renewals::new(engine, wanted, receivers, zones)?;
     let mut routers = routers::Routers::new(engine, wanted);
     loop {
         let round = async {

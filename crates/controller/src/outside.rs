@@ -30,16 +30,20 @@ pub(crate) fn public_roots() -> reqwest::Result<Vec<reqwest::Certificate>> {
     all.map(|root| reqwest::Certificate::from_der(root)).collect()
 }
 
+/// Returns a client for public APIs.
+pub(crate) fn client() -> reqwest::Result<reqwest::Client> {
+    // A redirect would drop the message, and then report success.
+    let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
+    client
+        .tls_certs_only(public_roots()?)
+        .user_agent("hoist")
+        .timeout(ANSWER_LIMIT)
+        .build()
+}
+
 impl Internet {
     pub(crate) fn new() -> reqwest::Result<Internet> {
-        // A redirect would drop the message, and then report success.
-        let client = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
-        client
-            .tls_certs_only(public_roots()?)
-            .user_agent("hoist")
-            .timeout(ANSWER_LIMIT)
-            .build()
-            .map(Internet)
+        client().map(Internet)
     }
 }
 

@@ -5,9 +5,12 @@ use std::rc::Rc;
 use futures_util::{StreamExt, stream};
 
 use crate::ca::{Ca, OrderError};
+use crate::dns::Zones;
+use crate::dns::challenges::Place;
 use crate::self_check::{self, Sight};
 use crate::{Failure, now, record, schedule};
 use hoist_engine::acme::{Attempts, Certificate, Store, Wanted};
+use hoist_engine::alerts::Receivers;
 use hoist_engine::error::cause_chain;
 use hoist_engine::{Engine, EngineError};
 
@@ -19,15 +22,17 @@ const WINDOW_INTERVAL: (u64, u64) = (3600, 24 * 3600);
 
 pub(crate) struct Renewals<'a> {
     engine: &'a Engine,
-    names: Vec<Name>,
+    names: Vec<Name<'a>>,
 }
 
 /// A host name, with what the controller may forget about it.
-struct Name {
+struct Name<'a> {
     name: String,
+    wanted: &'a Wanted,
+    zones: &'a Zones,
     ca: Rc<Ca>,
     /// The last self-check, and its time.
-    sight: Option<(Sight, i64)>,
+    sight: Option<((Sight, Option<Place<'a>>), i64)>,
     window: Window,
 }
 
@@ -40,12 +45,23 @@ struct Window {
 }
 
 impl<'a> Renewals<'a> {
-    pub(crate) fn new(engine: &'a Engine, wanted: &[Wanted]) -> Result<Self, Failure> {
+    pub(crate) fn new(
+        engine: &'a Engine,
+        wanted: &'a [Wanted],
+        receivers: &[Receivers],
+        zones: &'a Zones,
+    ) -> Result<Self, Failure> {
         let mut all = Vec::new();
-        for Wanted { issuer, names } in wanted {
-            let ca = Rc::new(Ca::new(issuer)?);
+        for wanted @ Wanted { issuer, names } in wanted {
+            let external = receivers
+                .iter()
+                .flat_map(|own| &own.external_account)
+                .find(|own| own.directory == issuer.directory);
+            let ca = Rc::new(Ca::new(issuer, external.cloned())?);
             all.extend(names.iter().map(|name| Name {
                 name: name.clone(),
+                wanted,
+                zones,
                 ca: Rc::clone(&ca),
                 sight: None,
                 window: Window::default(),
@@ -56,15 +72,17 @@ impl<'a> Renewals<'a> {
 
     /// Returns whether there may be new certificates.
     pub(crate) async fn order_due(&mut self, store: &Store) -> bool {
-        let asking =
-            stream::iter(&mut self.names).for_each_concurrent(ORDERS_AT_ONCE, |name| name.ask_for_window(store));
+        let mut names = Vec::from_iter(&mut self.names);
+        // The others get the certificate of their wildcard.
+        names.retain(|own| store.attempts_for(&own.name, own.wanted).name == own.name);
+        let asking = stream::iter(&mut names).for_each_concurrent(ORDERS_AT_ONCE, |name| name.ask_for_window(store));
         asking.await;
         let begins = |name: &Name| name.is_due(store) && name.attempts(store).error.is_none();
-        let is_batch = self.names.iter().any(begins);
+        let is_batch = names.iter().any(|name| begins(name));
         let joins = |name: &Name| name.current(store).is_some_and(|own| schedule::joins_batch(own, now()));
         let due = Vec::from_iter(
-            self.names
-                .iter_mut()
+            names
+                .into_iter()
                 .filter(|name| name.is_due(store) || (is_batch && joins(name))),
         );
         let has_work = !due.is_empty();
@@ -78,17 +96,14 @@ impl<'a> Renewals<'a> {
     }
 }
 
-impl Name {
+impl<'z> Name<'z> {
     fn attempts(&self, store: &Store) -> Attempts {
         store.attempts(&self.name, &self.ca.issuer.directory)
     }
 
     /// Returns the newest certificate from this name's CA.
     fn current<'a>(&self, store: &'a Store) -> Option<&'a Certificate> {
-        let directory = Some(self.ca.issuer.directory.as_str());
-        store
-            .best(&self.name, directory)
-            .filter(|best| best.directory.as_deref() == directory)
+        store.current(&self.name, &self.ca.issuer.directory)
     }
 
     fn is_due(&self, store: &Store) -> bool {
@@ -117,17 +132,17 @@ impl Name {
         };
     }
 
-    async fn sight(&mut self, store: &Store) -> Sight {
+    async fn sight(&mut self, store: &Store) -> (Sight, Option<Place<'z>>) {
         if let Some((sight, _)) = self.sight.as_ref().filter(|(_, time)| now() - time < CHECK_INTERVAL) {
             return sight.clone();
         }
-        let sight = self_check::of(&self.name, store.thumbprint.as_deref().unwrap_or_default()).await;
+        let sight = self_check::of(&self.name, store.thumbprint.as_deref().unwrap_or_default(), self.zones).await;
         self.sight.insert((sight, now())).0.clone()
     }
 
     async fn attempt(&mut self, engine: &Engine, store: &Store) -> Result<(), EngineError> {
         let (mut attempts, mut version) = (self.attempts(store), store.version(&self.name));
-        let (current, sight) = (self.current(store), self.sight(store).await);
+        let (current, (sight, place)) = (self.current(store), self.sight(store).await);
         if sight.is_wrong && current.is_none() && attempts.error.is_none() && attempts.order.is_none() {
             tracing::warn!("{}: {}", self.name, sight.text);
             schedule::await_dns(&mut attempts, &sight, now());
@@ -136,7 +151,11 @@ impl Name {
         if !schedule::may_order(&attempts, &sight, now()) {
             return Ok(());
         }
+        let place = place.filter(|_| !schedule::tries_http(&attempts));
         let mut order = async || -> Result<Result<_, OrderError>, EngineError> {
+            if place.is_none() && self.name.starts_with('*') {
+                return Ok(Err(OrderError::NoPlace(sight.text.clone())));
+            }
             if attempts.order.is_none() {
                 match self.ca.begin(&self.name, current).await {
                     Ok(url) => (attempts.order, attempts.next) = (Some(url), 0),
@@ -147,7 +166,12 @@ impl Name {
             }
             Ok(self
                 .ca
-                .finish(&self.name, attempts.order.as_deref().unwrap_or_default())
+                .finish(
+                    &self.name,
+                    attempts.order.as_deref().unwrap_or_default(),
+                    engine,
+                    place.as_ref(),
+                )
                 .await)
         };
         let result = match order().await? {

@@ -38,15 +38,20 @@ impl<'a> Routers<'a> {
         let Some(routers) = self.engine.service(ROUTERS).await? else {
             return Ok(());
         };
-        let mut changes = Vec::new();
+        let mut all = Vec::new();
         for Wanted { issuer, names } in self.wanted {
             let both = |name: &String| {
                 store
                     .mounted(name, &routers.spec)
                     .zip(store.best(name, Some(&issuer.directory)))
             };
-            changes.extend(names.iter().filter_map(both).filter(|(old, new)| old != new));
+            all.extend(
+                names
+                    .iter()
+                    .filter_map(|name| Some((name, both(name).filter(|(old, new)| old != new)?))),
+            );
         }
+        let changes = Vec::from_iter(all.iter().map(|(_, change)| *change));
         if changes.is_empty() {
             return self.remove_old(store).await;
         }
@@ -55,7 +60,10 @@ impl<'a> Routers<'a> {
         }
         let change = |found: &ObservedService| {
             let mut spec = found.spec.clone();
-            let changed = changes.iter().filter(|(_, new)| new.mount(&mut spec)).count();
+            let changed = all
+                .iter()
+                .filter(|(name, (_, new))| new.mount_for(name, &mut spec))
+                .count();
             // After someone else's change, the next round decides again.
             (changed > 0 && found.version == routers.version).then_some(spec)
         };
@@ -96,7 +104,7 @@ impl<'a> Routers<'a> {
         let mut attempts = self
             .wanted
             .iter()
-            .flat_map(|own| own.names.iter().map(|name| store.attempts(name, &own.issuer.directory)));
+            .flat_map(|own| own.names.iter().map(|name| store.attempts_for(name, own)));
         if attempts.any(|own| own.order.is_some() && own.error.is_none()) {
             return Ok(true);
         }

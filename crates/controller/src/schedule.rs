@@ -12,6 +12,8 @@ const REFUSALS_IN_AN_HOUR: usize = 4;
 const WRONG_NAME_DELAY: i64 = 30 * MINUTE;
 /// After these failures, attempts get rarer. Let's Encrypt pauses a name that fails about 1,000 times.
 const MANY_FAILURES: u32 = 48;
+/// This many failures without a validation take about ten minutes.
+const PASSING_FAILURES: u32 = 8;
 const LONGEST_PAUSE: i64 = 6 * HOUR;
 const LONGEST_ERROR: usize = 1000;
 
@@ -45,6 +47,12 @@ pub(crate) fn may_order(attempts: &Attempts, sight: &Sight, now: i64) -> bool {
     (now >= attempts.next || has_improved) && recent.count() < limit
 }
 
+/// Returns whether a name that could use DNS-01 tries HTTP-01 this time. The CA may see another zone than the pool.
+pub(crate) fn tries_http(attempts: &Attempts) -> bool {
+    let is_lasting = attempts.seen.is_some() || attempts.failures > PASSING_FAILURES;
+    attempts.failures % 2 == 1 && is_lasting && !attempts.name.starts_with('*')
+}
+
 /// Delays the first order of a name that does not lead to the pool.
 pub(crate) fn await_dns(attempts: &mut Attempts, sight: &Sight, now: i64) {
     attempts.error = Some(sight.text.clone());
@@ -63,7 +71,7 @@ pub(crate) fn after_failure(
     attempts.error = Some(error.to_string().chars().take(LONGEST_ERROR).collect());
     attempts.seen = None;
     let (first, longest) = match error {
-        OrderError::Unavailable(_) | OrderError::Nonce => (2, HOUR / 2),
+        OrderError::Unavailable(_) | OrderError::NoPlace(_) | OrderError::Nonce => (2, HOUR / 2),
         OrderError::Refused(_) | OrderError::Validation(_) => {
             attempts.order = None;
             attempts.refusals.retain(|time| now - time < HOUR);
@@ -78,7 +86,7 @@ pub(crate) fn after_failure(
             )
         }
     };
-    if let OrderError::Validation(_) = error {
+    if let OrderError::Validation(_) | OrderError::NoPlace(_) = error {
         attempts.seen = Some(sight.text.clone());
     }
     // Attempts get closer as a valid certificate nears its end.
@@ -134,6 +142,23 @@ mod tests {
         assert!(!may_order(&attempts, &sight("another server", true), 60));
         assert!(may_order(&attempts, &sight("the pool", false), 60));
         assert!(may_order(&attempts, &sight("none", true), 1800));
+    }
+
+    #[test]
+    fn http_takes_turns_with_a_failing_dns_01_except_for_wildcards() {
+        let turns = |name: &str, error: OrderError| {
+            let mut attempts = Attempts {
+                name: name.into(),
+                ..Attempts::default()
+            };
+            Vec::from_iter((1..=11).filter(|_| {
+                after_failure(&mut attempts, &error, &sight("", false), None, 0);
+                tries_http(&attempts)
+            }))
+        };
+        assert_eq!(turns("a.org", OrderError::Validation("no".into())), [1, 3, 5, 7, 9, 11]);
+        assert_eq!(turns("a.org", OrderError::Unavailable("slow".into())), [9, 11]);
+        assert!(turns("*.a.org", OrderError::Validation("no".into())).is_empty());
     }
 
     #[test]

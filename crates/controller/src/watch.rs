@@ -1,22 +1,18 @@
 //! Runs the rounds in which the controller finds problems and starts jobs.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use futures_util::future::join_all;
 
 use crate::alerts::{Detector, delivery};
 use crate::outside::Outside;
-use crate::{INTERVAL, jobs, metrics, traffic};
+use crate::{CALL_LIMIT, INTERVAL, jobs, metrics, traffic};
 use hoist_engine::Engine;
 use hoist_engine::acme::Wanted;
 use hoist_engine::alerts::Receivers;
 use hoist_engine::error::cause_chain;
 
-/// A call to a leader that has died may never end.
-const CALL_LIMIT: Duration = Duration::from_secs(15);
-
-/// Does all work of the controller apart from certificates, and never ends.
+/// Does all work of the controller apart from certificates and DNS, and never ends.
 pub async fn run(engine: &Engine, receivers: &[Receivers], wanted: &[Wanted], outside: &impl Outside) {
     let engine = &engine.with_timeout(CALL_LIMIT);
     let mut webhooks = Vec::from_iter(receivers.iter().flat_map(|one| &one.webhooks));

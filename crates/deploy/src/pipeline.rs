@@ -7,12 +7,13 @@
 //! | prepare | makes hosts and images ready, side by side |
 //! | observe | reads what runs, and repairs what a killed command has left |
 //! | plan | asks the planner, and adds Cinder volumes and the rules of ports; a dry run ends here |
-//! | execute | opens ports, attaches volumes, runs the steps, watches the requests of new versions, closes ports |
+//! | execute | opens ports, attaches volumes, runs the steps, points DNS, watches new versions, closes ports |
 //! | verify | waits until the touched services run and their routes answer |
 //! | record | stores the revision or the failure, prunes images, reports addresses |
 
 mod address;
 mod builds;
+mod dns;
 mod environments;
 mod execute;
 mod monitored;
@@ -248,6 +249,8 @@ struct Run<'a> {
     foreseen: Option<prepare::ForeseenHosts>,
     repairs: Vec<hoist_plan::Step>,
     failed_hosts: Vec<HostFailure>,
+    /// Ends the command after its revision is stored.
+    failed_records: Option<hoist_hosts::HostError>,
     host_count: usize,
     images_before: Option<ImagesBefore>,
     built: Vec<ImageName>,

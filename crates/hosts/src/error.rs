@@ -64,6 +64,9 @@ pub enum HostError {
         reason: String,
         hint: String,
     },
+    /// The records of `x-pool.dns` cannot be made or removed.
+    #[error("DNS is not up to date: {reason}")]
+    Dns { reason: String, hint: String },
     /// An error of a cloud or of its configuration.
     #[error(transparent)]
     Cloud(Box<CloudError>),
@@ -84,7 +87,7 @@ impl HostError {
     pub fn hint(&self) -> Option<String> {
         match self {
             HostError::Cloud(error) => error.hint(),
-            HostError::Address { hint, .. } => Some(hint.clone()),
+            HostError::Address { hint, .. } | HostError::Dns { hint, .. } => Some(hint.clone()),
             HostError::Unrecorded { .. } => Some(
                 "if an operator of the pool created these resources, run `hoist --adopt hosts trust`, or `hoist \
                  --adopt pki migrate` for a pool of an older version; otherwise remove them with `docker`"

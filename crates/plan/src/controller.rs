@@ -1,5 +1,5 @@
 //! Defines the Swarm service of the controller, which exists while it has a duty: a route with a CA,
-//! a scheduled job, or receivers of alerts or metrics.
+//! a scheduled job, DNS zones, or receivers of alerts or metrics.
 
 mod change;
 mod problems;
@@ -32,7 +32,7 @@ pub const RECEIVERS: &str = "x-pool: notify";
 pub const METRICS_NETWORK: &str = "hoist-metrics";
 
 /// Rises when running controllers must be replaced within one version of Hoist.
-const EDITION: u32 = 2;
+const EDITION: u32 = 3;
 
 /// What the controller does apart from certificates.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -47,26 +47,27 @@ pub struct Duties {
     pub backups: BTreeSet<String>,
     /// The secrets with a token for the metrics. Only those among `receivers` count.
     pub tokens: BTreeSet<String>,
+    /// The same for those with DNS zones or an external account.
+    pub zones: BTreeSet<String>,
 }
 
 impl Duties {
     pub fn of<'a>(services: impl IntoIterator<Item = &'a ObservedService>, secrets: &[ObservedObject]) -> Duties {
-        let receivers = secrets.iter().filter(|found| found.labels.contains_key(labels::NOTIFY));
-        let mut duties = Duties {
-            tokens: receivers
-                .clone()
-                .filter(|found| found.labels.contains_key(labels::METRICS))
-                .map(|found| found.name.clone())
-                .collect(),
-            receivers: receivers
-                .map(|found| (found.name.clone(), found.labels.get(labels::CONTROLLER_IMAGE).cloned()))
-                .collect(),
-            ..Duties::default()
-        };
+        let mut duties = Duties::default();
+        for found in secrets.iter().filter(|found| found.labels.contains_key(labels::NOTIFY)) {
+            duties.add_receivers(&found.name, &found.labels);
+        }
         for found in services {
             duties.set_job(&found.name, Definition::of(found));
         }
         duties
+    }
+
+    fn add_receivers(&mut self, name: &str, own: &BTreeMap<String, String>) {
+        self.tokens.extend(own.get(labels::METRICS).map(|_| name.to_owned()));
+        self.zones.extend(own.get(labels::ZONES).map(|_| name.to_owned()));
+        self.receivers
+            .insert(name.to_owned(), own.get(labels::CONTROLLER_IMAGE).cloned());
     }
 
     /// Replaces what a Swarm service asks of the controller.
@@ -90,13 +91,19 @@ impl Duties {
 
     /// Returns the storage format that the controller must know, if 3 is not enough.
     pub fn format(&self) -> Option<u32> {
-        if self.has_metrics() {
+        if self.has_zones() {
+            Some(hoist_engine::dns::FORMAT)
+        } else if self.has_metrics() {
             Some(hoist_engine::alerts::WITH_METRICS)
         } else if self.backups.is_empty() {
             (!self.with_concurrency.is_empty()).then_some(WITH_CONCURRENCY)
         } else {
             Some(WITH_GENERATIONS)
         }
+    }
+
+    fn has_zones(&self) -> bool {
+        self.zones.iter().any(|name| self.receivers.contains_key(name))
     }
 
     fn has_metrics(&self) -> bool {
@@ -110,20 +117,7 @@ impl Duties {
 
 /// Returns the service, if the pool needs it. It has an exact image only if a file names one.
 pub fn service(claims: &[Claim], duties: &Duties, nodes: &[ObservedNode]) -> Option<ServicePlan> {
-    let mut by_directory = BTreeMap::new();
-    for (name, issuer) in automatic::names(claims) {
-        let Some(issuer) = issuer else { continue };
-        let new = || Wanted {
-            issuer: issuer.clone(),
-            names: Vec::new(),
-        };
-        by_directory
-            .entry(&issuer.directory)
-            .or_insert_with(new)
-            .names
-            .push(name.clone());
-    }
-    let wanted = Vec::from_iter(by_directory.into_values());
+    let wanted = automatic::wanted(claims);
     if wanted.is_empty() && duties.is_empty() {
         return None;
     }

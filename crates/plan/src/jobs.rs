@@ -129,6 +129,9 @@ pub(crate) fn add_notes(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
             Some("x-backup".to_owned()),
         );
     }
+    if !project.notify.zones.is_empty() {
+        builder.note("no DNS records are made: they need a pool (`x-hosts`)".to_owned(), None);
+    }
     if project.notify.metrics.is_some() {
         builder.note("no metrics are served: they need a pool (`x-hosts`)".to_owned(), None);
     }

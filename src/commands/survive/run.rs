@@ -69,6 +69,9 @@ fn visitors(project: &Project, model: &PoolModel, is_planned: bool) -> Option<St
     let note = match (has_address, is_virtual) {
         (true, true) => "if the holder of the pool's address is lost, another host takes it within 5 s",
         (true, false) => "the pool's load balancer takes a lost host out within 12 s",
+        (false, _) if project.notify.zones.iter().any(|zone| zone.secret.is_some()) => {
+            "while the cluster has a leader, a lost host leaves the records of `x-pool.dns` within about a minute; its visitors fail until their resolver asks again, up to 60 s later"
+        }
         (false, _) => {
             "visitors of a lost host's address fail until DNS or your own load balancer drops it; `x-pool.address` gives the routes one address that survives"
         }

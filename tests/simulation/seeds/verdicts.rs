@@ -38,6 +38,8 @@ async fn alerted(pool: &VirtualPool, manager: &hoist_engine::Engine) -> (BTreeSe
     };
     let receivers = [Receivers {
         metrics: None,
+        zones: Vec::new(),
+        external_account: None,
         pool: "lab".to_owned(),
         webhooks: vec![webhook],
         heartbeat: None,

@@ -71,5 +71,12 @@ pub(super) fn settings(pool: &Node, base: &Base<'_>, findings: &mut Findings) ->
         "requires `directory`",
         "set `directory` to the URL of your own CA, or remove `ca` to use Let's Encrypt",
     );
+    refuse(
+        settings.acme_directory.is_none(),
+        "acme",
+        "external_account",
+        "requires `directory`",
+        "set `directory` to the URL of the CA that has given you the key; Let's Encrypt needs none",
+    );
     settings
 }

@@ -50,17 +50,10 @@ pub(super) fn check(route: &IngressRoute, node: &Node, findings: &mut Findings) 
             "remove `listen`",
         );
         for name in route.hosts.iter().chain(&options.redirect_from) {
-            let reason = if name.starts_with('*') {
-                "a CA verifies a wildcard only through DNS, and Hoist answers through HTTP"
-            } else if name.parse::<IpAddr>().is_ok() {
-                "it is an address and not a name"
-            } else {
-                continue;
-            };
             refuse(
-                true,
+                name.parse::<IpAddr>().is_ok(),
                 "tls",
-                &format!("`tls: auto` cannot serve `{name}`: {reason}"),
+                &format!("`tls: auto` cannot serve `{name}`: it is an address and not a name"),
                 &format!("list the names, or {OWN}"),
             );
         }

@@ -70,7 +70,6 @@ fn invalid_routes_are_errors() {
 #[test]
 fn options_that_do_not_fit_their_route_are_refused() {
     for (route, expected) in [
-        ("host: '*.a.org', tls: auto", "verifies a wildcard only through DNS"),
         ("host: 192.0.2.1, tls: auto", "it is an address"),
         ("tls: auto", "requires an HTTP route with `host`"),
         ("host: a.org, tls: automatic", "auto"),
@@ -104,5 +103,34 @@ fn incomplete_settings_of_the_pool_are_refused() {
             "x-hosts: {{a: {{local: {{}}}}}}\nx-pool: {{{pool}}}\nservices: {{a: {{image: x}}}}"
         ));
         assert!(found[0].contains(expected), "{pool}: {found:?}");
+    }
+}
+
+#[test]
+fn zones_that_do_not_fit_their_provider_are_refused() {
+    for (zone, expected) in [
+        (
+            "zone: '*.a.org', provider: cloudflare, secret: key",
+            "is not the name of a zone",
+        ),
+        ("zone: a.org, provider: cloudflare", "needs `secret`"),
+        ("zone: a.org, provider: cloudflare, secret: other", "not defined"),
+        (
+            "zone: a.org, provider: cloudflare, secret: key, server: ns",
+            "has no `server`",
+        ),
+        ("zone: a.org, provider: rfc2136, secret: key", "needs `server`"),
+        (
+            "zone: a.org, provider: rfc2136, secret: key, server: 'tcp://ns'",
+            "is not a name or an address",
+        ),
+        ("zone: a.org, provider: designate", "needs hosts on OpenStack"),
+        ("zone: B.org., provider: cloudflare, secret: key", "is listed twice"),
+    ] {
+        let first = "{zone: b.org, provider: rfc2136, server: '::1', secret: key}";
+        let found = errors(&format!(
+            "x-pool: {{dns: [{first}, {{{zone}}}]}}\nsecrets: {{key: {{file: key}}}}\nservices: {{a: {{image: x}}}}"
+        ));
+        assert!(found.len() == 1 && found[0].contains(expected), "{zone}: {found:?}");
     }
 }

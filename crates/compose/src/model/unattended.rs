@@ -70,7 +70,8 @@ impl Dump {
     }
 }
 
-/// `notify`, `heartbeat` and `metrics` of `x-pool`.
+/// What `x-pool` gives the controller in a secret: `notify`, `heartbeat`, `metrics`, `dns` and
+/// `acme.external_account`.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Notify {
     /// Where each URL comes from, with its `format`.
@@ -79,4 +80,31 @@ pub struct Notify {
     pub heartbeat: Option<FileSource>,
     /// Where the token for the metrics comes from.
     pub metrics: Option<FileSource>,
+    /// The zones whose records the pool keeps.
+    pub zones: Vec<DnsZone>,
+    /// The id of the key that the CA has given, and where the key comes from.
+    pub external_account: Option<(String, FileSource)>,
+}
+
+impl Notify {
+    /// Returns where all of its secrets come from.
+    pub fn sources(&mut self) -> impl Iterator<Item = &mut FileSource> {
+        let urls = self.webhooks.iter_mut().map(|(own, _)| own).chain(&mut self.heartbeat);
+        urls.chain(&mut self.metrics)
+            .chain(self.zones.iter_mut().flat_map(|zone| &mut zone.secret))
+            .chain(self.external_account.iter_mut().map(|(_, key)| key))
+    }
+}
+
+/// An entry of `x-pool.dns`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct DnsZone {
+    /// In lower case, without a final dot.
+    pub name: String,
+    /// `rfc2136`, `cloudflare` or `designate`.
+    pub provider: String,
+    /// The primary name server for `rfc2136`, with a port.
+    pub server: Option<String>,
+    /// `None` for `designate`, which uses the cloud's login.
+    pub secret: Option<FileSource>,
 }

@@ -24,12 +24,18 @@ impl Derivation<'_> {
         self.stated(path).is_none() && at(tree, path).map(Node::to_json) == self.of_base(path).map(Node::to_json)
     }
 
-    /// A merge would add the environment's hosts and receivers to those of production.
+    /// A merge would add the environment's hosts, receivers and zones to those of production.
     pub(super) fn drop_replaced_settings(&self, document: &mut Node) {
         if let Some(pool) = document.get_mut("x-pool")
             && ALERTS.iter().any(|key| self.stated(&["x-pool", key]).is_some())
         {
             remove(pool, &ALERTS);
+        }
+        if let Some(pool) = document
+            .get_mut("x-pool")
+            .filter(|_| self.stated(&["x-pool", "dns"]).is_some())
+        {
+            remove(pool, &["dns"]);
         }
         if self.stated(&["x-hosts"]).is_none() || self.stated(NAME).is_some_and(|name| self.is_pool_of_base(name)) {
             return;

@@ -48,6 +48,7 @@ const POOL: Object = closed(&[
     key("container_secrets", choice(&["disk", "memory"])),
     key("address", Either(&[TEXT, BOOLEAN, In(&ADDRESS)])),
     key("ingress", In(&POOL_INGRESS)),
+    key("dns", List(&In(&ZONE))),
     key("acme", In(&ACME)),
     key("controller", In(&CONTROLLER)),
     key("notify", super::unattended::NOTIFY),
@@ -61,7 +62,22 @@ const LOAD_BALANCER: Object = closed(&[key("floating_ip", TEXT)]).requires(&["fl
 
 const POOL_INGRESS: Object = closed(&[key("trusted_proxies", DISTINCT_TEXTS), key("proxy_protocol", BOOLEAN)]);
 
-const ACME: Object = closed(&[key("email", TEXT), key("directory", TEXT), key("ca", TEXT)]);
+const ACME: Object = closed(&[
+    key("email", TEXT),
+    key("directory", TEXT),
+    key("ca", TEXT),
+    key("external_account", In(&EXTERNAL_ACCOUNT)),
+]);
+
+const EXTERNAL_ACCOUNT: Object = closed(&[key("id", TEXT), key("secret", TEXT)]).requires(&["id", "secret"]);
+
+const ZONE: Object = closed(&[
+    key("zone", TEXT),
+    key("provider", choice(&["rfc2136", "cloudflare", "designate"])),
+    key("server", TEXT),
+    key("secret", TEXT),
+])
+.requires(&["zone", "provider"]);
 
 const CONTROLLER: Object = closed(&[key("image", TEXT)]);
 

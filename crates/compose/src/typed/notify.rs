@@ -1,4 +1,6 @@
-//! Reads `notify`, `heartbeat` and `metrics` of `x-pool`.
+//! Reads the settings of `x-pool` that the controller gets in a secret.
+
+mod zones;
 
 use std::collections::BTreeMap;
 
@@ -19,13 +21,19 @@ fn metrics(tree: &Node) -> Option<&Node> {
     tree.get("x-pool")?.get("metrics")
 }
 
-/// Returns the keys of the secrets with URLs and with the token.
+fn external_account(tree: &Node) -> Option<&Node> {
+    tree.get("x-pool")?.get("acme")?.get("external_account")
+}
+
+/// Returns the keys of the secrets that they name.
 pub fn secrets(tree: &Node) -> Vec<String> {
     let (webhooks, heartbeat) = receivers(tree);
     webhooks
         .iter()
         .chain(heartbeat)
         .chain(metrics(tree))
+        .chain(zones::listed(tree))
+        .chain(external_account(tree))
         .filter_map(|one| text(one, "secret"))
         .collect()
 }
@@ -36,6 +44,7 @@ pub fn read(tree: &Node, variables: &BTreeMap<String, String>, findings: &mut Fi
         let hint = "write `metrics: {secret: NAME}`, and define that secret under the top-level `secrets:`";
         findings.error_hint("the metrics need a token", &own.place, Some(hint.to_owned()));
     }
+    let mut zones = zones::read(tree, findings);
     let mut source = |node: &Node| match (text(node, "url"), text(node, "secret")) {
         (Some(url), None) => Some(FileSource::Content(url)),
         (None, Some(key)) => {
@@ -62,7 +71,14 @@ pub fn read(tree: &Node, variables: &BTreeMap<String, String>, findings: &mut Fi
     };
     let (webhooks, heartbeat) = receivers(tree);
     let format = |one| text(one, "format").unwrap_or_else(|| "json".to_owned());
+    for (zone, node) in zones.iter_mut().zip(zones::listed(tree)) {
+        zone.secret = Some(node).filter(has_secret).and_then(&mut source);
+    }
     Notify {
+        zones,
+        external_account: external_account(tree)
+            .filter(has_secret)
+            .and_then(|own| text(own, "id").zip(source(own))),
         webhooks: webhooks
             .iter()
             .filter_map(|one| Some((source(one)?, format(one))))

@@ -1,9 +1,10 @@
-//! Judges the hosts, services, routes, jobs and certificates of the pool.
+//! Judges the hosts, services, routes, jobs, DNS records and certificates of the pool.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hoist_engine::acme::{Store, Wanted};
 use hoist_engine::data_records::DataRecord;
+use hoist_engine::dns::{Published, Zone};
 use hoist_engine::health::{self, Facts};
 use hoist_engine::jobs::{self, JobState};
 use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
@@ -13,7 +14,7 @@ use hoist_engine::traffic::{History, Route};
 use hoist_engine::{Engine, EngineError, labels};
 
 /// Causes come before their effects.
-pub(super) const EVENTS: [&str; 10] = [
+pub(super) const EVENTS: [&str; 11] = [
     "host",
     "disk",
     "service",
@@ -23,6 +24,7 @@ pub(super) const EVENTS: [&str; 10] = [
     "backup-missed",
     "backup-failed",
     "backup-small",
+    "dns",
     "certificate",
 ];
 /// The seconds between two lists of all tasks, which are long.
@@ -98,6 +100,7 @@ pub(crate) struct View {
     records: Vec<DataRecord>,
     locks: Vec<(String, String)>,
     pub certificates: Store,
+    dns: BTreeMap<String, Published>,
     unserved: Unserved,
 }
 
@@ -141,6 +144,11 @@ impl View {
             {
                 self.unserved = report;
             }
+            self.dns = engine.dns().await?.names;
+            if !self.dns.is_empty() {
+                let zones = engine.dns_zones().await?;
+                self.dns.retain(|name, _| Zone::of(&zones, name).is_some());
+            }
             self.listed = now;
         }
         Ok(())
@@ -175,11 +183,21 @@ impl View {
         let states = || self.states.iter().filter(|state| !state.schedule.is_empty());
         all.extend(states().flat_map(of_job));
         all.extend(states().filter(|state| state.job == jobs::BACKUP).map(of_snapshots));
-        for Wanted { issuer, names } in wanted {
-            all.extend(names.iter().map(|name| {
+        all.extend(self.dns.iter().map(|(name, own)| Finding {
+            delay: 60,
+            ..Finding::of(
+                "dns",
+                name,
+                &format!("DNS of {name}:"),
+                own.problem(),
+                "the records are up to date",
+            )
+        }));
+        for own in wanted {
+            all.extend(own.names.iter().map(|name| {
                 let problem = self
                     .certificates
-                    .attempts(name, &issuer.directory)
+                    .attempts_for(name, own)
                     .error
                     .map(|error| format!("cannot be renewed: {error}"));
                 let title = format!("the certificate of {name}");

@@ -160,9 +160,12 @@ mod tests {
 
     #[test]
     fn certificates_and_backups_have_times_and_names_stay_text() {
+        let file = json!({"Name": hoist_engine::acme::file_of("a.test")});
         let mut view = View::default();
-        let spec =
-            from_value(json!({"TaskTemplate": {"ContainerSpec": {"Secrets": [{"SecretName": "served"}]}}})).unwrap();
+        let spec = from_value(
+            json!({"TaskTemplate": {"ContainerSpec": {"Secrets": [{"SecretName": "served", "File": file}]}}}),
+        )
+        .unwrap();
         view.services.push(ObservedService {
             name: ROUTERS.into(),
             spec,

@@ -112,7 +112,7 @@ pub fn activate<'a>(
         }
         changed = changed.max(
             Handover::of(operator, &survey.providers, &survey.as_it_is())
-                .settle(false)
+                .settle()
                 .await?,
         );
         finished("hosts activate", project, operator, changed, started);

@@ -1,10 +1,11 @@
-//! Keeps new connections to the pool's address away from a host before planned work, and lets its open ones end.
+//! Keeps new connections to the pool's address or names away from a host before planned work, and lets its open ones end.
 
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all, try_join_all};
 
+use super::dns::{self, Records};
 use super::drain_host::{self, Purpose, during};
 use super::resources;
 use crate::error::{DeployError, HostFailureCause};
@@ -26,7 +27,7 @@ pub(crate) struct Handover<'a> {
     pub operator: &'a Operator,
     pub providers: &'a Providers,
     pub engines: &'a Engines,
-    /// As last listed. They only say whether the pool has an address.
+    /// As last listed. They only say whether the pool has an address, and which node a host has.
     pub nodes: &'a [ObservedNode],
 }
 
@@ -69,7 +70,7 @@ impl<'a> Handover<'a> {
         Work: Future<Output = Result<T, HostFailureCause>>,
     {
         let (Some(address), Some(manager)) = (address::of(self.nodes), &self.engines.manager) else {
-            return work(false).await;
+            return self.without_records(host, work).await;
         };
         let (name, operator) = (&host.name, self.operator);
         let (nodes, mut targets) = read(manager).await.map_err(|source| during(name, source))?;
@@ -137,8 +138,45 @@ impl<'a> Handover<'a> {
         outcome
     }
 
+    /// Does the same for a pool whose names lead to each host.
+    async fn without_records<T, Work>(self, host: &Host, work: impl FnOnce(bool) -> Work) -> Result<T, HostFailureCause>
+    where
+        Work: Future<Output = Result<T, HostFailureCause>>,
+    {
+        let Some(node) =
+            ObservedNode::of_host(self.nodes, &host.name).filter(|node| host.running && (node.ready || node.unknown))
+        else {
+            return work(false).await;
+        };
+        let records = Records::of(self.operator, self.providers, self.engines.manager.as_ref()).await;
+        let Some(records) = records.map_err(|source| during(&host.name, source))? else {
+            return work(false).await;
+        };
+        let outcome = match Box::pin(records.withdraw(node, self.operator.service_timeout.max(LEAST_LIMIT))).await {
+            Ok(was_in_use) => work(was_in_use).await,
+            Err(failure) => Err(failure.into()),
+        };
+        records.release(node).await;
+        outcome
+    }
+
+    /// Makes the load balancer and the DNS records follow a change of hosts. Returns the balancer's changes.
+    pub fn settle(self) -> BoxFuture<'a, Result<usize, DeployError>> {
+        Box::pin(async move {
+            let changes = self.settle_balancer(false).await?;
+            if let Some(records) = Records::of(self.operator, self.providers, self.engines.manager.as_ref()).await? {
+                match Box::pin(records.follow(false)).await {
+                    Ok(found) => dns::warn(self.operator, dns::problems(&found, |_| true)),
+                    Err(dns::Failure::Other(error)) => dns::warn(self.operator, Some(error)),
+                    Err(interrupted) => return Err(interrupted.into()),
+                }
+            }
+            Ok(changes)
+        })
+    }
+
     /// Points the load balancer, if the pool has one, at the current ports and hosts. Returns the number of changes.
-    pub fn settle(self, applies_file: bool) -> BoxFuture<'a, Result<usize, DeployError>> {
+    pub fn settle_balancer(self, applies_file: bool) -> BoxFuture<'a, Result<usize, DeployError>> {
         Box::pin(async move {
             let (Some(_), Some(cloud), Some(manager)) =
                 (address::of(self.nodes), self.providers.cloud(), &self.engines.manager)
@@ -171,7 +209,7 @@ pub(crate) fn after(
     match settled {
         Err(error) if !has_succeeded => {
             let message = format!(
-                "the load balancer is not up to date: {}",
+                "a load balancer or DNS records may not be up to date: {}",
                 hoist_engine::error::cause_chain(&error)
             );
             operator.events.warn_with(message, "run `hoist hosts up`");

@@ -392,7 +392,7 @@ async fn replace_hosts(work: &HostChangeContext<'_>, survey: &PoolSurvey, pool: 
         if let Some(node) = ObservedNode::of_host(&pool.nodes, &host.name) {
             serving::restore(node, &pool.engines, work.operator).await?;
         }
-        work.handover(pool).settle(false).await?;
+        work.handover(pool).settle().await?;
     }
     Ok(())
 }

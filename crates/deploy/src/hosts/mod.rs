@@ -4,6 +4,7 @@ mod baseline;
 pub(crate) mod cloud_volumes;
 pub mod connect;
 pub(crate) mod decommission;
+pub(crate) mod dns;
 pub(crate) mod drain_host;
 mod engine_mix;
 pub mod engine_warnings;

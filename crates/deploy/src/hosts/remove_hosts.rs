@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::decommission::{ProviderRemoval, decommission};
+use super::dns::{self, Records};
 use super::resources;
 use crate::data::remembered;
 use crate::error::{DeployError, HostFailure, HostFailureCause};
@@ -50,6 +51,9 @@ pub async fn remove_hosts(
     let (own, others) = own_and_others(project, &survey);
     for message in losses {
         operator.events.warn(message);
+    }
+    if others.is_empty() && !own.is_empty() {
+        Box::pin(remove_records(project, operator, &survey, force)).await?;
     }
     remember_checked(project, operator, &own);
     let total = own.len();
@@ -111,6 +115,33 @@ pub async fn remove_hosts(
         }
     }
     Ok(total)
+}
+
+async fn remove_records(
+    project: &Project,
+    operator: &Operator,
+    survey: &PoolSurvey,
+    force: bool,
+) -> Result<(), DeployError> {
+    let manager = survey
+        .engines
+        .manager
+        .as_ref()
+        .filter(|_| survey.access.is_ok() && !survey.nodes.is_empty());
+    let reason = match tokio::time::timeout(ANSWER_LIMIT, Records::of(operator, &survey.providers, manager)).await {
+        Ok(Ok(Some(records))) => match records.remove_all().await {
+            Err(dns::Failure::Other(error)) if force => error.to_string(),
+            outcome => return Ok(outcome?),
+        },
+        Ok(Ok(None)) if manager.is_some() => return Ok(()),
+        _ if project.notify.zones.is_empty() => return Ok(()),
+        _ => "the cluster does not answer".to_owned(),
+    };
+    let hint = "delete them and their marks `_hoist.NAME`, before another customer gets the addresses";
+    operator
+        .events
+        .warn_with(format!("the pool's DNS records stay: {reason}"), hint);
+    Ok(())
 }
 
 fn own_and_others(project: &Project, survey: &PoolSurvey) -> (Vec<Host>, Vec<Host>) {

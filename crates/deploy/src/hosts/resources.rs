@@ -68,7 +68,7 @@ pub(super) async fn remove(
     Ok(done.into_inner())
 }
 
-pub(super) fn report(operator: &Operator, count: &AtomicUsize, done: ResourceChange) {
+pub(crate) fn report(operator: &Operator, count: &AtomicUsize, done: ResourceChange) {
     count.fetch_add(1, Ordering::Relaxed);
     let what = match done.change {
         ResourceAction::Create => "created",

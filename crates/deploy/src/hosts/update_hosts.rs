@@ -60,7 +60,7 @@ pub async fn update_with_patches(
     let was_interrupted = pool.nodes.iter().any(is_closed);
     reopen(work.operator, &hosts, pool).await?;
     if was_interrupted {
-        work.handover(pool).settle(false).await?;
+        work.handover(pool).settle().await?;
     }
     if hosts.is_empty() {
         return Ok(());
@@ -100,7 +100,7 @@ pub async fn update_with_patches(
         {
             return Err(interrupted(&turns[number..]));
         }
-        let settled = work.handover(pool).settle(false).await;
+        let settled = work.handover(pool).settle().await;
         super::handover::after(failed.is_empty(), settled, work.operator)?;
         if failed.is_empty() {
             done.extend(turn);

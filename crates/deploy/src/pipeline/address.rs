@@ -17,7 +17,7 @@ use hoist_plan::{Action, Plan, Step};
 const LIMIT: Duration = Duration::from_secs(45);
 
 /// Returns whether the command applies the file; `None` if it changes neither routes nor the file's hosts.
-fn applies_file(planner: &impl Planner, session: &Session) -> Option<bool> {
+pub(super) fn applies_file(planner: &impl Planner, session: &Session) -> Option<bool> {
     let applies = matches!(planner.hosts(&session.project), Hosts::AsInFile(_));
     (applies || planner.locking().covers_project() && planner.changes_definitions()).then_some(applies)
 }
@@ -69,7 +69,7 @@ pub(super) async fn follow(planner: &impl Planner, session: &Session) -> Result<
     match (&session.providers, applies_file(planner, session)) {
         (Some(providers), Some(applies)) => {
             Handover::of(&session.operator, providers, &session.pool)
-                .settle(applies)
+                .settle_balancer(applies)
                 .await
         }
         _ => Ok(0),

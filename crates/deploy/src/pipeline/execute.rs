@@ -35,9 +35,19 @@ impl Command<'_> {
         };
         let counted = plan.images();
         let executed = operator.events.phase("execute", work).await;
-        // After a failure, the other services still need their ports.
+        // After a failure, the other services still need their ports and names.
         let followed = super::address::follow(planner, session).await;
-        run.changes += handover::after(executed.is_ok(), followed, operator)? + executed?;
+        run.changes += handover::after(executed.is_ok(), followed, operator)?;
+        if !operator.interrupt.is_cancelled() {
+            let pointed = Box::pin(super::dns::follow(planner, session, &observed))
+                .await
+                .map(|(changes, failure)| {
+                    run.failed_records = failure;
+                    changes
+                });
+            run.changes += handover::after(executed.is_ok(), pointed, operator)?;
+        }
+        run.changes += executed?;
         run.changes += run.built.iter().filter(|image| !counted.contains(image)).count();
         if run.changes == 0 && planned.changes_nothing() {
             return Ok(observed);

@@ -63,6 +63,7 @@ impl Command<'_> {
         }
         if run.is_dry_run() {
             Box::pin(super::address::show(planner, session, observed, &mut planned.plan)).await?;
+            super::dns::show(planner, session, observed, &mut planned.plan);
             self.show_other_stages(run, session, observed, &mut planned).await?;
         }
         Ok(planned)

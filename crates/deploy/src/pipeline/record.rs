@@ -35,6 +35,9 @@ impl Command<'_> {
             before.mark_new(project, operator, &session.pool.engines).await;
             pruning::after_deployment(project, operator, &session.pool.engines).await;
         }
+        if let Some(error) = run.failed_records.take() {
+            return Err(DeployError::Provider(error));
+        }
         if let Some(command) = self.name {
             operator.events.emit(Event::Finished {
                 command,

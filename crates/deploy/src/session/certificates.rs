@@ -12,6 +12,7 @@ use crate::error::DeployError;
 use crate::wait::routers;
 use hoist_engine::Observation;
 use hoist_engine::acme::Certificate;
+use hoist_engine::dns::Zone;
 use hoist_engine::models::{ServiceSpec, TaskSpec};
 use hoist_plan::controller;
 use hoist_plan::ingress::NAME;
@@ -91,12 +92,21 @@ impl Session {
     pub(crate) async fn report_certificates(&self, observed: &Observation) {
         let all = statuses(observed);
         for problem in automatic::problems(&all, &observed.ingress, observed.nodes()) {
-            let hint = match all.iter().any(|one| one.name == problem.subject && one.needs_dns) {
-                true => format!(
-                    "{}, and keep port 80 open; the pool keeps trying",
+            let own = all.iter().find(|one| one.name == problem.subject);
+            let has_zone = Zone::of(&Zone::all(&observed.unattended.receivers), &problem.subject).is_some();
+            let hint = match (
+                own.and_then(CertificateStatus::advice),
+                own.is_some_and(|one| one.needs_dns),
+            ) {
+                (Some(advice), _) => advice,
+                (None, true) if has_zone => {
+                    "check `x-pool.dns` and any warning about it; the pool keeps trying".to_owned()
+                }
+                (None, true) => format!(
+                    "{}, remove records that lead to no running host, and keep port 80 open; the pool keeps trying",
                     self.missing_records(&problem.subject).await
                 ),
-                false => format!("run `{}`", problem.command),
+                (None, false) => format!("run `{}`", problem.command),
             };
             let message = format!("{}: {}", problem.subject, problem.cause);
             self.operator.events.warn_with(message, hint);

@@ -19,7 +19,7 @@ pub(crate) const WITH_ADDRESS: u32 = 6;
 /// would replace the first, show the second, and fail to load the third.
 pub(crate) const WITH_ORIGINS: u32 = 7;
 /// The newest format that this version reads and writes.
-const KNOWN: u32 = hoist_engine::alerts::WITH_METRICS;
+const KNOWN: u32 = hoist_engine::dns::FORMAT;
 
 /// Keeps older versions from changing the pool. They would remove its controller or certificates.
 pub(crate) async fn raise(manager: &Engine, format: u32) -> Result<(), EngineError> {

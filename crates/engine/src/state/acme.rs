@@ -8,7 +8,7 @@
 //! | config `hoist-acme-NAME` | nothing | [`Attempts`] |
 //!
 //! `NAME` and `ORDER` are digests. Each host name has a certificate of its own, so a name whose DNS
-//! is wrong holds up no other.
+//! is wrong holds up no other. Only that of a wildcard also serves other names.
 
 use std::collections::BTreeMap;
 
@@ -42,12 +42,23 @@ pub struct Issuer {
     pub ca: Option<String>,
 }
 
+/// The customer's account that a CA wants an ACME account bound to (RFC 8555, 7.3.4).
+#[derive(Clone, Serialize, Deserialize)]
+pub struct ExternalAccount {
+    /// [`Issuer::directory`]
+    pub directory: String,
+    /// The CA's name for the key.
+    pub id: String,
+    /// The key for HMAC, in Base64.
+    pub key: String,
+}
+
 /// The host names that need certificates from one issuer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Wanted {
     /// Where to order them.
     pub issuer: Issuer,
-    /// In lower case, without wildcards.
+    /// In lower case.
     pub names: Vec<String>,
 }
 
@@ -123,10 +134,20 @@ pub fn secret_of(name: &str, order: Option<&str>) -> String {
     )
 }
 
+/// Returns the wildcard that covers a name.
+pub fn wildcard_of(name: &str) -> String {
+    format!("*.{}", name.split_once('.').unwrap_or_default().1)
+}
+
 impl Certificate {
     /// Puts it behind its name's file in the definition of the routers. Returns whether that is a change.
     pub fn mount(&self, routers: &mut ServiceSpec) -> bool {
-        let file = Some(file_of(&self.name));
+        self.mount_for(&self.name, routers)
+    }
+
+    /// Does the same for any name that it covers.
+    pub fn mount_for(&self, name: &str, routers: &mut ServiceSpec) -> bool {
+        let file = Some(file_of(name));
         let containers = routers
             .task_template
             .iter_mut()
@@ -163,8 +184,13 @@ impl Store {
     }
 
     /// Returns the certificate to serve: the newest of this CA, or of a former one, or the placeholder.
+    /// That of a wildcard counts too, so a name keeps a valid one when a wildcard comes or goes.
     pub fn best(&self, name: &str, directory: Option<&str>) -> Option<&Certificate> {
-        let own = self.certificates.iter().filter(|one| one.name == name);
+        let wildcard = wildcard_of(name);
+        let own = self
+            .certificates
+            .iter()
+            .filter(|one| one.name == name || one.name == wildcard && one.directory.is_some());
         own.max_by_key(|one| {
             (
                 one.directory.is_some(),
@@ -184,12 +210,28 @@ impl Store {
             .as_ref()?
             .secrets
             .as_ref()?;
-        let mut own = self.certificates.iter().filter(|one| one.name == name);
-        own.find(|one| {
-            references
-                .iter()
-                .any(|used| used.secret_name.as_ref() == Some(&one.secret))
-        })
+        let file = Some(file_of(name));
+        let used = references
+            .iter()
+            .find(|one| one.file.as_ref().is_some_and(|own| own.name == file))?;
+        self.certificates
+            .iter()
+            .find(|one| used.secret_name.as_ref() == Some(&one.secret))
+    }
+
+    /// Returns the newest certificate from this CA.
+    pub fn current(&self, name: &str, directory: &str) -> Option<&Certificate> {
+        self.best(name, Some(directory))
+            .filter(|best| best.directory.as_deref() == Some(directory))
+    }
+
+    /// Returns the attempts that give a name its next certificate: those of its wildcard, if that is wanted too.
+    /// Until the wildcard has its first one, a name renews its own.
+    pub fn attempts_for(&self, name: &str, wanted: &Wanted) -> Attempts {
+        let (wildcard, directory) = (wildcard_of(name), &wanted.issuer.directory);
+        let has = |name| self.current(name, directory).is_some();
+        let is_covered = wanted.names.contains(&wildcard) && (has(&wildcard) || !has(name));
+        self.attempts(if is_covered { &wildcard } else { name }, directory)
     }
 
     /// Returns the attempts for a name at this CA.
@@ -239,5 +281,54 @@ impl Engine {
     ) -> Result<VersionedConfig, EngineError> {
         let name = format!("{PREFIX}{}", digest(&attempts.name));
         self.store_shared(&name, labels::ACME, attempts, read).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_keeps_its_certificate_until_its_wildcard_has_one() {
+        let issuer = Issuer {
+            directory: "ca".into(),
+            email: None,
+            ca: None,
+        };
+        let mut wanted = Wanted {
+            issuer,
+            names: vec!["*.shop.test".into(), "a.shop.test".into()],
+        };
+        let mut store = Store::default();
+        let mut after = |name: &str, directory: Option<&str>, wanted: &Wanted| {
+            let (stored, directory) = (store.certificates.len() as i64, directory.map(str::to_owned));
+            store.certificates.push(Certificate {
+                name: name.into(),
+                directory,
+                stored,
+                ..Certificate::default()
+            });
+            assert!(
+                store
+                    .best("shop.test", None)
+                    .or(store.best("b.a.shop.test", None))
+                    .is_none()
+            );
+            (
+                store.best("a.shop.test", Some("ca")).map(|own| own.stored),
+                store.attempts_for("a.shop.test", wanted).name,
+            )
+        };
+        assert_eq!(after("*.shop.test", None, &wanted), (None, "*.shop.test".into()));
+        assert_eq!(
+            after("a.shop.test", Some("ca"), &wanted),
+            (Some(1), "a.shop.test".into())
+        );
+        assert_eq!(
+            after("*.shop.test", Some("ca"), &wanted),
+            (Some(2), "*.shop.test".into())
+        );
+        wanted.names.remove(0);
+        assert_eq!(after("a.shop.test", None, &wanted), (Some(2), "a.shop.test".into()));
     }
 }

@@ -23,7 +23,7 @@ pub const WITH_METRICS: u32 = 8;
 /// A config has a limited size, so a webhook that lacks more messages loses the oldest.
 const MOST_MESSAGES: usize = 200;
 
-/// The receivers that one project names. It has no `Debug`, because URLs may have tokens.
+/// The receivers and keys that one project gives the controller. It has no `Debug`, because URLs may have tokens.
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub struct Receivers {
     /// The name of the pool in messages.
@@ -35,6 +35,12 @@ pub struct Receivers {
     /// The token that admits a scraper to the metrics, in storage format [`WITH_METRICS`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metrics: Option<String>,
+    /// The entries of `x-pool.dns`, in storage format [`super::dns::FORMAT`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub zones: Vec<super::dns::Access>,
+    /// In the same format.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external_account: Option<super::acme::ExternalAccount>,
 }
 
 /// An entry of `x-pool.notify`.

@@ -168,9 +168,13 @@ pub const RUN: &str = "dev.hoist.run";
 pub const NOTIFY: &str = "dev.hoist.notify";
 /// On such a secret that has the token of `x-pool.metrics`.
 pub const METRICS: &str = "dev.hoist.metrics";
+/// On such a secret with `x-pool.dns` or an external account: its [`Zone`](crate::dns::Zone)s, as JSON.
+pub const ZONES: &str = "dev.hoist.zones";
+/// On a config: the pool's [`Dns`](crate::dns::Dns).
+pub const DNS: &str = "dev.hoist.dns";
 /// On a config: a [page](crate::traffic::pages) of the history. On a router: it counts requests.
 pub const TRAFFIC: &str = "dev.hoist.traffic-1";
-/// On the same secret: `x-pool.controller.image`.
+/// On a secret with receivers: `x-pool.controller.image`.
 pub const CONTROLLER_IMAGE: &str = "dev.hoist.controller-image";
 /// On a config: the pool's [`Alerts`](crate::alerts::Alerts).
 pub const ALERTS: &str = "dev.hoist.alerts";

@@ -5,6 +5,7 @@ pub mod alerts;
 pub mod audit;
 pub mod backups;
 mod bind_source;
+pub mod dns;
 pub mod health;
 pub mod jobs;
 pub mod labels;

@@ -174,6 +174,8 @@ pub struct Unattended {
     pub receivers: Vec<ObservedObject>,
     /// Empty without receivers.
     pub alerts: super::alerts::Alerts,
+    /// Empty if the pool has never had `x-pool.dns`.
+    pub dns: super::dns::Dns,
 }
 
 /// A port that a Swarm service publishes.
@@ -247,6 +249,14 @@ pub struct ObservedNode {
 }
 
 impl ObservedNode {
+    /// Returns a label that all nodes of a pool get. A host that is down may have a former value.
+    pub fn shared_label<'a>(nodes: &'a [ObservedNode], name: &str) -> Option<&'a String> {
+        nodes
+            .iter()
+            .filter(|node| node.ready || node.unknown)
+            .find_map(|node| node.labels.get(name))
+    }
+
     /// Returns the node of a host, by the host's name in Hoist.
     pub fn of_host<'a>(nodes: &'a [ObservedNode], host: &str) -> Option<&'a ObservedNode> {
         let mut own = nodes.iter().filter(|node| node.host_name() == host);

@@ -291,6 +291,7 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
             .cloned()
             .collect(),
         alerts: Alerts::among(&system_configs),
+        dns: super::dns::Dns::among(&system_configs),
     };
     let mut ingress_configs = Vec::from_iter(system_configs.into_iter().map(VersionedConfig::into_object));
     ingress_configs.retain(|config| inherited_labels::holds(&config.labels, &ingress));

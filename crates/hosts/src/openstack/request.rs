@@ -21,6 +21,7 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CloudService {
     Compute,
+    Dns,
     Identity,
     Image,
     LoadBalancer,
@@ -33,6 +34,7 @@ impl CloudService {
     pub fn types(self) -> &'static [&'static str] {
         match self {
             CloudService::Compute => &["compute"],
+            CloudService::Dns => &["dns"],
             CloudService::Identity => &["identity"],
             CloudService::Image => &["image"],
             CloudService::LoadBalancer => &["load-balancer"],
@@ -44,6 +46,7 @@ impl CloudService {
     pub fn name(self) -> &'static str {
         match self {
             CloudService::Compute => "Nova",
+            CloudService::Dns => "Designate",
             CloudService::Identity => "Keystone",
             CloudService::Image => "Glance",
             CloudService::LoadBalancer => "Octavia",
@@ -57,7 +60,7 @@ impl CloudService {
     fn version(self) -> &'static str {
         match self {
             CloudService::Compute => "v2.1",
-            CloudService::Image | CloudService::LoadBalancer => "v2",
+            CloudService::Dns | CloudService::Image | CloudService::LoadBalancer => "v2",
             CloudService::Network => "v2.0",
             CloudService::Identity | CloudService::Volume => "v3",
         }

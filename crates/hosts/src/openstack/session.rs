@@ -317,6 +317,7 @@ impl CloudSession {
                 });
             };
             let more = answer.get("next").is_some_and(Value::is_string)
+                || request.service == CloudService::Dns && answer["links"]["next"].is_string()
                 || answer
                     .get(format!("{key}_links"))
                     .and_then(Value::as_array)

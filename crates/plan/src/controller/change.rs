@@ -7,6 +7,7 @@ use super::{Duties, RECEIVERS};
 use crate::ingress::{self, Claim, IngressChange};
 use crate::plan_builder::PlanBuilder;
 use crate::{Action, ObjectKind, ObjectPlan, Step, digest};
+use hoist_engine::dns::Zone;
 use hoist_engine::jobs::Definition;
 use hoist_engine::{Observation, alerts, labels};
 
@@ -25,8 +26,9 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>) {
     let (project, observed, intent) = (builder.project(), builder.observed(), builder.intent());
     let (mut after, mut leaving) = (builder.after_removals(), BTreeSet::new());
     let environment = &project.environment;
-    let inherits = ["notify", "heartbeat", "metrics"]
+    let inherits = ["notify", "heartbeat", "metrics", "dns"]
         .iter()
+        .chain(project.notify.external_account.as_ref().map(|_| &"acme"))
         .all(|key| environment.inherits(key));
     // The receivers of a pool hear of all its projects. An environment that comes first stores them for its base.
     let leaves_them = inherits && environment.is_guest;
@@ -57,6 +59,13 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>) {
                 if project.notify.metrics.is_some() {
                     labels.insert(labels::METRICS.to_owned(), "true".to_owned());
                     before.extend(crate::resources::networks::metrics_step(builder));
+                }
+                let zones = Vec::from_iter(project.notify.zones.iter().map(|own| Zone {
+                    name: own.name.clone(),
+                    in_cloud: own.secret.is_none(),
+                }));
+                if !zones.is_empty() || project.notify.external_account.is_some() {
+                    labels.insert(labels::ZONES.to_owned(), serde_json::json!(zones).to_string());
                 }
                 let object = ObjectPlan {
                     kind: ObjectKind::Secret,
@@ -116,13 +125,7 @@ fn action<'a>(
             }
             Action::RemoveService { name, .. } => duties.set_job(name, None),
             Action::CreateObject { object } if object.key == RECEIVERS => {
-                duties
-                    .tokens
-                    .extend(object.labels.get(labels::METRICS).map(|_| object.name.clone()));
-                duties.receivers.insert(
-                    object.name.clone(),
-                    object.labels.get(labels::CONTROLLER_IMAGE).cloned(),
-                );
+                duties.add_receivers(&object.name, &object.labels);
             }
             Action::SettleIngress { .. } => settles_ingress = true,
             _ => {}
@@ -139,6 +142,10 @@ fn action<'a>(
     let is_left_over = wanted.is_none() && states.any(|own| own.without_job().as_ref() != Some(own));
     let reason = match (leaving.is_empty(), duties.receivers.is_empty()) {
         (false, _) if before.has_metrics() && !duties.has_metrics() => "the file has no `x-pool.metrics`, so they end",
+        (false, _) if before.has_zones() && !duties.has_zones() => {
+            "the file has no `x-pool.dns` and no external account; records stay as they are"
+        }
+        (false, _) if duties.has_zones() => "its zones, keys or receivers of alerts change",
         (false, true) => "the file has no `x-pool.notify`, so alerts end",
         (false, false) => "the receivers of alerts change",
         (true, _) => {

@@ -7,6 +7,7 @@ use hoist_compose::Project;
 use hoist_engine::health::{self, Facts};
 use hoist_engine::jobs::{self, BACKUP, Definition, JobState, Missed};
 use hoist_engine::observation::{Observation, ObservedNode, ObservedService};
+use hoist_engine::{dns, labels};
 
 /// A working controller notices a due run within seconds. The rest allows for its move to another host.
 const MOST_DELAY: i64 = 120;
@@ -74,7 +75,7 @@ pub fn of_missed(job: &str, missed: &Missed, is_only_scheduled: bool) -> Problem
     )
 }
 
-/// Returns the problems of the controller, of its alerts, and of the last snapshots.
+/// Returns the problems of the controller, of its DNS records and alerts, and of the last snapshots.
 pub fn problems(project: &Project, observed: &Observation) -> Vec<Problem> {
     let (own, mut all) = (&observed.unattended, Vec::new());
     if let Some(problem) = crash(observed) {
@@ -93,9 +94,32 @@ pub fn problems(project: &Project, observed: &Observation) -> Vec<Problem> {
         all.push(Problem::new(
             Severity::Warning,
             "pool",
-            "the pool lacks the file's receivers of alerts or metrics",
+            "the pool lacks the file's receivers of alerts or metrics, or its DNS zones",
             "hoist up",
         ));
+    }
+    let zones = dns::Zone::all(&own.receivers);
+    for name in dns::names(
+        observed
+            .services
+            .iter()
+            .filter_map(|found| found.labels.get(labels::INGRESS)),
+    ) {
+        let published = own.dns.names.get(&name).cloned().unwrap_or_default();
+        let is_missing = published.addresses.is_empty() && published.foreign.is_none();
+        let (severity, cause) = match (is_missing, published.problem()) {
+            _ if dns::Zone::of(&zones, &name).is_none() => continue,
+            (false, None) => continue,
+            (false, Some(cause)) => (Severity::Warning, format!("its DNS records: {cause}")),
+            (true, cause) => (
+                Severity::Error,
+                format!(
+                    "it has no DNS record{}",
+                    cause.map_or(" yet".to_owned(), |own| format!(": {own}"))
+                ),
+            ),
+        };
+        all.push(Problem::new(severity, &name, cause, "hoist up"));
     }
     for (name, delivery) in &own.alerts.deliveries {
         let cause = delivery

@@ -4,22 +4,14 @@ use hoist_compose::model::{Cidr, PoolAddress};
 use hoist_engine::labels::{ADDRESS, BALANCER};
 use hoist_engine::observation::ObservedNode;
 
-/// A host that is down may have a former value.
-fn label<'a>(nodes: &'a [ObservedNode], name: &str) -> Option<&'a String> {
-    nodes
-        .iter()
-        .filter(|node| node.ready || node.unknown)
-        .find_map(|node| node.labels.get(name))
-}
-
 /// Returns the address that the pool has.
 pub fn of(nodes: &[ObservedNode]) -> Option<&String> {
-    label(nodes, ADDRESS)
+    ObservedNode::shared_label(nodes, ADDRESS)
 }
 
 /// Returns the subnet of its load balancer.
 pub(super) fn balancer(nodes: &[ObservedNode]) -> Option<Cidr> {
-    Cidr::parse(label(nodes, BALANCER)?)
+    Cidr::parse(ObservedNode::shared_label(nodes, BALANCER)?)
 }
 
 /// Returns the variable by which a listener shows that it expects this balancer.

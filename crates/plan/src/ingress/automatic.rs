@@ -8,7 +8,7 @@ use super::NAME;
 use super::claims::{Claim, claims};
 use crate::controller;
 use crate::problem::{Problem, Severity};
-use hoist_engine::acme::Issuer;
+use hoist_engine::acme::{Issuer, Wanted};
 use hoist_engine::observation::{ObservedIngress, ObservedNode, ObservedService};
 
 /// Returns the names with their CAs. Of several routes with one name, the first decides.
@@ -25,6 +25,24 @@ pub fn names(claims: &[Claim]) -> BTreeMap<&String, Option<&Issuer>> {
         }
     }
     all
+}
+
+/// Returns the names to order, by their CAs.
+pub(crate) fn wanted(claims: &[Claim]) -> Vec<Wanted> {
+    let mut by_directory = BTreeMap::new();
+    for (name, issuer) in names(claims) {
+        let Some(issuer) = issuer else { continue };
+        let new = || Wanted {
+            issuer: issuer.clone(),
+            names: Vec::new(),
+        };
+        by_directory
+            .entry(&issuer.directory)
+            .or_insert_with(new)
+            .names
+            .push(name.clone());
+    }
+    by_directory.into_values().collect()
 }
 
 /// What the routers have for one name.
@@ -73,14 +91,16 @@ pub fn statuses(services: &[ObservedService], ingress: &ObservedIngress, now: i6
         all
     };
     let (own, all) = (valid(services), valid(&ingress.services));
-    let (own, mut all) = (names(&own), names(&all));
+    let (own, wanted, mut all) = (names(&own), wanted(&all), names(&all));
     all.retain(|name, _| own.contains_key(name));
     let routers = ingress.system.iter().find(|found| found.name == NAME);
     let status = |(name, issuer): (&String, Option<&Issuer>)| {
         let mounted = routers.and_then(|routers| ingress.acme.mounted(name, &routers.spec));
         let mounted = mounted.filter(|own| own.directory.is_some());
-        let attempts = issuer
-            .map(|issuer| ingress.acme.attempts(name, &issuer.directory))
+        let attempts = wanted
+            .iter()
+            .find(|own| own.names.contains(name))
+            .map(|own| ingress.acme.attempts_for(name, own))
             .unwrap_or_default();
         let state = match (mounted, issuer) {
             (None, None) => CertificateState::SelfSigned,
@@ -107,6 +127,27 @@ pub fn statuses(services: &[ObservedService], ingress: &ObservedIngress, now: i6
 }
 
 impl CertificateStatus {
+    /// Returns what to do about an error that a record for the hosts would not fix.
+    pub fn advice(&self) -> Option<String> {
+        let (name, error) = (&self.name, self.error.as_ref()?);
+        let mut words = error.split([' ', '[', ']']);
+        let over_ipv6 = words.find_map(|own| own.trim_end_matches(':').parse::<std::net::Ipv6Addr>().ok());
+        if error.contains("acme:error:caa") {
+            Some(format!(
+                "allow this CA in the CAA records of {name} and of its parent domains"
+            ))
+        } else if error.contains("externalAccountRequired") || error.contains("external account") {
+            Some("set `x-pool.acme.external_account` to the id and the key from your CA, and run `hoist up`".to_owned())
+        } else if error.contains("DNS-01") {
+            Some("check `x-pool.dns`, and that the CA asks the servers of that zone; the pool keeps trying".to_owned())
+        } else {
+            let address = over_ipv6.filter(|_| self.needs_dns && error.contains("acme:error"))?;
+            Some(format!(
+                "the CA prefers IPv6: correct or remove the DNS record `{name}. AAAA {address}`"
+            ))
+        }
+    }
+
     /// Returns what is wrong with the certificate.
     pub fn problem(&self) -> Option<Problem> {
         let (severity, mut cause) = match (self.state, self.expires) {
@@ -142,4 +183,45 @@ pub fn problems(all: &[CertificateStatus], ingress: &ObservedIngress, nodes: &[O
         .into_iter()
         .chain(all.iter().filter_map(CertificateStatus::problem))
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn advice_fits_the_error_of_the_ca() {
+        for (error, expected) in [
+            (
+                "CAA record for a.org prevents issuance (urn:ietf:params:acme:error:caa)",
+                "CAA records",
+            ),
+            (
+                "2001:db8::7: Invalid response: 404 (urn:ietf:params:acme:error:unauthorized)",
+                "`a.org. AAAA 2001:db8::7`",
+            ),
+            (
+                "no binding (urn:ietf:params:acme:error:externalAccountRequired)",
+                "external_account",
+            ),
+            ("DNS-01: the CA says: No TXT record found", "`x-pool.dns`"),
+            (
+                "192.0.2.7: Connection refused (urn:ietf:params:acme:error:connection)",
+                "none",
+            ),
+        ] {
+            let status = CertificateStatus {
+                name: "a.org".into(),
+                state: CertificateState::Pending,
+                expires: None,
+                error: Some(error.into()),
+                next_attempt: None,
+                needs_dns: true,
+            };
+            assert!(
+                status.advice().as_deref().unwrap_or("none").contains(expected),
+                "{error}"
+            );
+        }
+    }
 }

@@ -60,7 +60,7 @@ pub(crate) fn check(builder: &PlanBuilder<'_>, cluster: &Cluster) -> Result<(), 
     let applies_file = builder.intent().up().is_some() && !builder.intent().keeps_definitions();
     let check = |claim| {
         validate::check(claim).and(if applies_file {
-            validate::check_paths(claim)
+            validate::check_paths(claim).and(validate::check_wildcards(claim, builder.project()))
         } else {
             Ok(())
         })

@@ -46,6 +46,11 @@ pub enum IngressError {
     /// Paths are prefixes.
     #[error("service `{service}`: `path: {path}` matches no request, because `*` is no wildcard there")]
     PathPattern { service: String, path: String },
+    /// A CA verifies a wildcard only through DNS.
+    #[error(
+        "service `{service}`: `tls: auto` for `{name}` needs a zone in `x-pool.dns` that the pool itself can change"
+    )]
+    WildcardWithoutZone { service: String, name: String },
     /// The CA asks for its token on port 80.
     #[error("`tls: auto` of service `{service}` needs host port 80, but service `{by}` publishes it")]
     ChallengePort { service: String, by: String },
@@ -62,6 +67,7 @@ impl IngressError {
             | IngressError::Successor { new: service, .. }
             | IngressError::NoPool { service }
             | IngressError::PathPattern { service, .. }
+            | IngressError::WildcardWithoutZone { service, .. }
             | IngressError::ChallengePort { service, .. }
             | IngressError::Containers { service, .. } => Some(service),
             IngressError::Clash { .. }
@@ -100,6 +106,10 @@ impl IngressError {
             IngressError::Containers { .. } => "publish the port with `ports` instead".into(),
             IngressError::Invalid { .. } => {
                 "correct `x-ingress` of the service and run `hoist up`, or remove the service".into()
+            }
+            IngressError::WildcardWithoutZone { .. } => {
+                "add one with the provider `rfc2136` or `cloudflare`, list the names, or use your own certificate"
+                    .into()
             }
             IngressError::PathPattern { path, .. } => {
                 let prefix = path.split('*').next().unwrap_or_default().trim_matches('/');

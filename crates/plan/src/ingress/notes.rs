@@ -7,8 +7,8 @@ use super::system::System;
 use super::{NAME, automatic, redirects};
 use crate::plan_builder::PlanBuilder;
 use hoist_compose::model::{Cidr, GroupProvider, Project};
-use hoist_engine::labels;
 use hoist_engine::observation::ObservedIngress;
+use hoist_engine::{acme, dns, labels};
 
 /// Returns the notes about connections that end. `replaces_routers`: even if they are up to date.
 pub(super) fn of_connections(wanted: &System, ingress: &ObservedIngress, replaces_routers: bool) -> Vec<String> {
@@ -73,8 +73,7 @@ fn is_unissued(name: &str, ingress: &ObservedIngress) -> bool {
 }
 
 fn has_name(route: &ClaimedRoute, name: &str) -> bool {
-    let pattern = name.split_once('.').map(|(_, domain)| format!("*.{domain}"));
-    route.names().any(|own| own == name || Some(own) == pattern.as_ref())
+    route.names().any(|own| own == name || *own == acme::wildcard_of(name))
 }
 
 /// Adds the notes about the project's routes with TLS.
@@ -100,7 +99,18 @@ pub(super) fn of_https(builder: &mut PlanBuilder<'_>, claims: &[Claim], wanted: 
                 Some(issuer) => notes.push(format!("the pool orders certificates for {new} at {}, under that CA's terms; until then clients get a placeholder", issuer.directory)),
                 None => notes.push(format!("local hosts call no public CA, so {url} has a self-signed certificate")),
             }
-            if route.options.issuer.as_ref().is_some_and(|issuer| issuer.ca.is_none()) && is_narrow(project) {
+            let has_zone = |name: &String| {
+                project
+                    .notify
+                    .zones
+                    .iter()
+                    .any(|zone| zone.secret.is_some() && dns::is_within(name, &zone.name))
+            };
+            let needs_port = !route.names().all(|name| name.starts_with('*') || has_zone(name));
+            if route.options.issuer.as_ref().is_some_and(|issuer| issuer.ca.is_none())
+                && is_narrow(project)
+                && needs_port
+            {
                 notes.push("`publish_to` locks the CA out: `tls: auto` needs port 80 open to `0.0.0.0/0`; limit clients with `allow` of the route instead".to_owned());
             }
         }

@@ -106,9 +106,11 @@ pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
                     .flat_map(|(claim, index, route)| rules(claim, *index, route, *port)),
             );
             rules.sort();
+            // A CA follows the redirect of a proxy that forces HTTPS.
+            let is_asked = redirects || *port == 443;
             let names = automatic::names(claims)
                 .into_iter()
-                .filter(|(_, issuer)| redirects && issuer.is_some());
+                .filter(|(name, issuer)| is_asked && issuer.is_some() && !name.starts_with('*'));
             context! {
                 port,
                 protocol => protocol.as_str(),

@@ -5,7 +5,7 @@ use super::claims::{Claim, ClaimedRoute, RouteProtocol, certificate_name, claims
 use super::error::IngressError;
 use super::render::word;
 use crate::swarm::service_spec;
-use hoist_compose::model::Cidr;
+use hoist_compose::model::{Cidr, Project};
 use hoist_engine::labels;
 use hoist_engine::observation::{ObservedObject, ObservedService};
 
@@ -78,6 +78,23 @@ pub(super) fn check_paths(claim: &Claim) -> Result<(), IngressError> {
     }
 }
 
+/// Checks that the file has a zone for DNS-01 if it orders a wildcard. A CNAME may lead to any zone.
+pub(super) fn check_wildcards(claim: &Claim, project: &Project) -> Result<(), IngressError> {
+    let ordered = claim.routes.iter().filter(|route| route.options.issuer.is_some());
+    match ordered
+        .flat_map(|route| &route.hosts)
+        .find(|name| name.starts_with('*'))
+    {
+        Some(name) if project.notify.zones.iter().all(|zone| zone.secret.is_none()) => {
+            Err(IngressError::WildcardWithoutZone {
+                service: claim.service.clone(),
+                name: name.clone(),
+            })
+        }
+        _ => Ok(()),
+    }
+}
+
 /// Returns the first key of a route whose value is invalid.
 fn invalid_key(claim: &Claim, index: usize, route: &ClaimedRoute) -> Option<&'static str> {
     let http = route.protocol == RouteProtocol::Http;
@@ -100,7 +117,6 @@ fn invalid_key(claim: &Claim, index: usize, route: &ClaimedRoute) -> Option<&'st
     let redirects = options.redirect_from.len() <= MOST
         && route.hosts.first().is_some_and(is_name)
         && options.redirect_from.iter().all(is_name);
-    let can_be_automatic = !route.hosts.is_empty() && route.hosts.iter().all(is_name);
     let checks = [
         ("port", route.port > 0),
         ("listen", route.listen > 0),
@@ -113,7 +129,7 @@ fn invalid_key(claim: &Claim, index: usize, route: &ClaimedRoute) -> Option<&'st
         (
             "tls",
             if options.automatic_tls {
-                can_be_automatic
+                !route.hosts.is_empty()
             } else {
                 options.issuer.is_none()
             },

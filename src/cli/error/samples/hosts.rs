@@ -36,6 +36,10 @@ pub fn providers() -> Vec<Sample> {
                 reason: "manifest unknown".into()
             }),
         },
+        Dns {
+            reason: "shop.example.org: this pool has not made the record `shop.example.org. A 192.0.2.7`".into(),
+            hint: "delete that record, and the pool adds its own within a minute".into()
+        },
         Address {
             address: "192.0.2.50".into(),
             reason: "host `web-1` is not on its network, only on 10.0.0.0/24".into(),

@@ -345,6 +345,10 @@ pub fn ingress() -> Vec<Sample> {
             service: "shop_web".into(),
             reason: "`x-ingress[0].host` is malformed or too large".into()
         },
+        WildcardWithoutZone {
+            service: "web".into(),
+            name: "*.example.org".into()
+        },
         PathPattern {
             service: "api".into(),
             path: "/api/*".into()

@@ -150,7 +150,7 @@ impl Planner for Drain<'_> {
             }
         }
         // A host whose drain has failed is active again.
-        let settled = crate::hosts::handover::after(failed.is_empty(), handover.settle(false).await, handover.operator);
+        let settled = crate::hosts::handover::after(failed.is_empty(), handover.settle().await, handover.operator);
         ended(failed, nodes.len()).and(settled).map(|_| changed)
     }
 }

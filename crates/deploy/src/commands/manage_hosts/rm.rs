@@ -157,7 +157,7 @@ impl Planner for Removing<'_> {
             engines: &engines,
             nodes: &nodes,
         }
-        .settle(false)
+        .settle()
         .await?;
         warn_if_still_in_file(project, operator, &left);
         ended(failed, named.len())?;

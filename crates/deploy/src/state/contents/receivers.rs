@@ -1,10 +1,11 @@
-//! Reads the URLs of `x-pool.notify` and `x-pool.heartbeat`, and the token of `x-pool.metrics`, into the one
-//! secret that the controller gets.
+//! Reads the URLs, tokens and keys of `x-pool` into the one secret that the controller gets.
 
 use super::{Contents, content_of};
 use crate::error::DeployError;
-use hoist_compose::model::{FileObject, FileSource, Notify, Project};
+use hoist_compose::model::{DnsZone, FileObject, FileSource, Notify, Project};
+use hoist_engine::acme::ExternalAccount;
 use hoist_engine::alerts::{self, Receivers, Webhook};
+use hoist_engine::dns::Access;
 use hoist_plan::ObjectKind;
 use hoist_plan::controller::RECEIVERS;
 
@@ -42,16 +43,47 @@ fn url(key: String, source: &FileSource) -> Result<String, DeployError> {
     })
 }
 
+fn access((index, zone): (usize, &DnsZone)) -> Result<Access, DeployError> {
+    let (kind, key) = ("key", format!("x-pool.dns[{index}].secret"));
+    let secret = zone
+        .secret
+        .as_ref()
+        .map(|source| text(kind, &key, source))
+        .transpose()?;
+    let access = Access {
+        zone: zone.name.clone(),
+        provider: zone.provider.clone(),
+        server: zone.server.clone(),
+        secret,
+    };
+    hoist_controller::dns::provider(&access).map_err(|reason| DeployError::Content { kind, key, reason })?;
+    Ok(access)
+}
+
+fn external_account(project: &Project) -> Result<Option<ExternalAccount>, DeployError> {
+    let (Some((id, source)), Some(directory)) =
+        (&project.notify.external_account, &project.pool.ingress.acme_directory)
+    else {
+        return Ok(None);
+    };
+    let (kind, key) = ("key", "x-pool.acme.external_account.secret".to_owned());
+    let value = text(kind, &key, source)?;
+    hoist_controller::external_account::key(&value).map_err(|reason| DeployError::Content {
+        kind,
+        key,
+        reason: reason.to_owned(),
+    })?;
+    Ok(Some(ExternalAccount {
+        directory: directory.clone(),
+        id: id.clone(),
+        key: value,
+    }))
+}
+
 impl Contents {
     pub(crate) fn with_receivers(mut self, project: &Project) -> Result<Contents, DeployError> {
-        let mut sources = project
-            .notify
-            .webhooks
-            .iter()
-            .map(|(own, _)| own)
-            .chain(&project.notify.heartbeat)
-            .chain(&project.notify.metrics);
-        let is_not_compared = project.encrypted.assumed.is_some() && sources.any(super::is_withheld);
+        let is_not_compared =
+            project.encrypted.assumed.is_some() && project.notify.clone().sources().any(|own| super::is_withheld(own));
         if is_not_compared || project.notify == Notify::default() || project.hosts.is_empty() {
             return Ok(self);
         }
@@ -70,6 +102,14 @@ impl Contents {
         let receivers = Receivers {
             pool: project.pool.name.clone(),
             webhooks: webhooks.collect::<Result<_, DeployError>>()?,
+            zones: project
+                .notify
+                .zones
+                .iter()
+                .enumerate()
+                .map(access)
+                .collect::<Result<_, _>>()?,
+            external_account: external_account(project)?,
             metrics: project.notify.metrics.as_ref().map(token).transpose()?,
             heartbeat: project
                 .notify

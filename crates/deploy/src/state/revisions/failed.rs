@@ -22,6 +22,8 @@ pub(crate) fn result_of(error: &DeployError) -> Option<(FailedResult, String)> {
             let reasons: Vec<String> = failed.iter().map(|failure| cause_chain(&failure.error)).collect();
             reasons.join("; ")
         }
+        // The services have changed and have their revision, which `rollback` must not return to.
+        DeployError::Provider(hoist_hosts::HostError::Dns { .. }) => return None,
         DeployError::Hosts { .. }
         | DeployError::Provider(_)
         | DeployError::Cluster(_)

@@ -35,7 +35,7 @@ pub(super) async fn mount_certificates(
     let store = manager.acme_store().await?;
     for (name, issuer) in names {
         if let Some(best) = store.best(name, issuer.map(|own| own.directory.as_str())) {
-            best.mount(&mut routers.spec);
+            best.mount_for(name, &mut routers.spec);
         }
     }
     if let Some(thumbprint) = &store.thumbprint {

@@ -129,6 +129,8 @@ impl Lab {
         };
         let receivers = [Receivers {
             metrics: None,
+            zones: Vec::new(),
+            external_account: None,
             pool: "lab".to_owned(),
             webhooks: vec![webhook],
             heartbeat: Some(String::new()),

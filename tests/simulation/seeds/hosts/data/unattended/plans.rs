@@ -20,6 +20,7 @@ jobs: {tick: {image: tools, command: ['true'], triggers: {schedule: '* * * * *'}
 const FORMAT_3: &str = include_str!("format-3.json");
 const FORMAT_4: &str = include_str!("format-4.json");
 const FORMAT_5: &str = include_str!("format-5.json");
+const FORMAT_9: &str = include_str!("format-9.json");
 
 impl Lab {
     /// Returns the label of the job `tick`, those of the controller, and the storage format.
@@ -165,6 +166,9 @@ fn recorded_storage_formats_open_whole() {
     }
     assert_whole::<alerts::Alerts>(FORMAT_3, labels::ALERTS);
     assert_whole::<alerts::Receivers>(FORMAT_3, "receivers");
+    assert_whole::<alerts::Receivers>(FORMAT_9, "receivers");
+    assert_whole::<hoist_engine::dns::Dns>(FORMAT_9, labels::DNS);
+    assert_whole::<Vec<hoist_engine::dns::Zone>>(FORMAT_9, labels::ZONES);
 }
 
 #[test]
@@ -230,5 +234,40 @@ fn backup_has_a_step_for_each_host_with_its_own_data() {
                 "data lab-3 true"
             ]
         );
+    });
+}
+
+#[test]
+fn zone_needs_format_9_and_a_controller_that_answers() {
+    let token = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&token, "token").unwrap();
+    let job = "jobs: {tick: {image: tools, triggers: {schedule: '0 3 * * *'}}}";
+    let file = format!(
+        "#dns: [{{zone: shop.test, provider: cloudflare, secret: key}}]\nsecrets: {{key: {{file: {:?}}}}}\n{job}",
+        token.path()
+    );
+    deployed(1, "", &file, async |lab| {
+        assert_eq!(lab.stored().await.2, "9");
+        let web = "web: {image: web, x-ingress: {port: 80, host: shop.test}}";
+        lab.write(web, &file);
+        let ending = lab.up(UpOptions::default()).await;
+        assert!(
+            matches!(&ending, Ending::Failed(text) if text.contains("the controller does not answer")),
+            "{ending:?}"
+        );
+
+        let fail = |own: &mut hoist_engine::dns::Dns| {
+            own.names.entry("shop.test".into()).or_default().error = Some("no".into())
+        };
+        lab.connected(async |engine| engine.change_dns(fail).await.unwrap())
+            .await;
+        lab.control(70).await;
+        lab.assert_sent(&["dns: problem: DNS of shop.test: no"]);
+        lab.connected(async |engine| engine.change_dns(|own| own.names.clear()).await.unwrap())
+            .await;
+        lab.control(10).await;
+        lab.assert_sent(&["dns: resolved"]);
+        lab.write(web, job);
+        assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
     });
 }

@@ -1,0 +1,45 @@
+//! Does the controller's work for the zones in Designate, because the cloud's login never reaches a host.
+
+use hoist_controller::dns::{Answer, Provider, records};
+use hoist_engine::dns::{Record, Situation};
+use hoist_engine::error::cause_chain;
+use hoist_engine::{Engine, EngineError};
+use hoist_hosts::Providers;
+use hoist_hosts::openstack::CloudZone;
+
+struct Designate<'a>(CloudZone<'a>);
+
+impl Provider for Designate<'_> {
+    fn read<'a>(&'a self, name: &'a str) -> Answer<'a, Vec<Record>> {
+        Box::pin(async move { self.0.records(name).await.map_err(|error| cause_chain(&error)) })
+    }
+
+    fn change<'a>(&'a self, add: &'a [Record], remove: &'a [Record]) -> Answer<'a, ()> {
+        Box::pin(async move {
+            self.0.set(add, true).await.map_err(|error| cause_chain(&error))?;
+            self.0.set(remove, false).await.map_err(|error| cause_chain(&error))
+        })
+    }
+}
+
+pub(super) async fn settle(
+    manager: &Engine,
+    providers: &Providers,
+    found: &Situation,
+    checks_all: bool,
+) -> Result<(), EngineError> {
+    for zone in &found.zones {
+        let opened = match providers.cloud() {
+            _ if !zone.in_cloud => continue,
+            Some(cloud) => cloud
+                .zone(&zone.name)
+                .await
+                .map(Designate)
+                .map_err(|error| cause_chain(&error)),
+            None => Err("only a file with hosts on OpenStack can change Designate".to_owned()),
+        };
+        let provider = opened.as_ref().map(|own| own as &dyn Provider).map_err(String::clone);
+        records::settle(manager, found, &zone.name, provider, checks_all).await?;
+    }
+    Ok(())
+}
