@@ -12,6 +12,7 @@ mod changes;
 mod cinder;
 mod cinder_kills;
 mod cloud;
+mod designate;
 mod environments;
 mod example;
 mod faults;

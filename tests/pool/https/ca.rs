@@ -62,6 +62,15 @@ impl Ca {
     /// Starts a CA at `198.18.NUMBER.1`, which refuses every third nonce. Each test needs its own
     /// number. The `pebble` of Debian 13 suggests times for renewals, and that of 12 does not.
     pub fn start(project: &Project, number: u8, debian: u8, lifetime: u32) -> Ca {
+        Ca::run(project, number, debian, lifetime, None)
+    }
+
+    /// Starts one that requires the external account `ann` with this key, and leaves port 53 to the test.
+    pub fn of_company(project: &Project, number: u8, key: &str) -> Ca {
+        Ca::run(project, number, 13, 90 * 24 * 3600, Some(key))
+    }
+
+    fn run(project: &Project, number: u8, debian: u8, lifetime: u32, external: Option<&str>) -> Ca {
         let image = format!("hoist-test-pebble:{debian}");
         let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/pool/https/pebble");
         docker(&[
@@ -82,15 +91,17 @@ impl Ca {
         let settings = json!({"pebble": {
             "listenAddress": acme, "managementListenAddress": management, "certificate": "/own", "privateKey": "/own",
             "httpPort": 80, "tlsPort": 443, "certificateValidityPeriod": lifetime,
+            "externalAccountBindingRequired": external.is_some(), "externalAccountMACKeys": external.map(|key| json!({"ann": key})),
         }});
         let script = format!(
             "echo '{}{}' >/own; echo '{settings}' >/settings
-            pebble-challtestsrv -dns01 {address}:53 -management {dns} -defaultIPv4= -defaultIPv6= \\
+            {} || pebble-challtestsrv -dns01 {address}:53 -management {dns} -defaultIPv4= -defaultIPv6= \\
               -http01= -https01= -tlsalpn01= {} &
             export PEBBLE_VA_NOSLEEP=1 PEBBLE_AUTHZREUSE=0 PEBBLE_WFE_NONCEREJECT=33
             exec pebble -config /settings -dnsserver {address}:53",
             own.cert.pem(),
             own.signing_key.serialize_pem(),
+            external.is_some(),
             if debian > 12 { "-doh=" } else { "" },
         );
         docker(&[

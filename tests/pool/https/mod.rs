@@ -4,6 +4,7 @@ mod app;
 pub mod ca;
 mod certificates;
 mod clients;
+mod dns;
 mod routes;
 mod streams;
 
