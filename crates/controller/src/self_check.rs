@@ -39,7 +39,11 @@ pub(crate) async fn of<'a>(name: &str, thumbprint: &str, zones: &'a Zones) -> (S
             true,
         ),
         (Err(error), Some(_)) => of_dns(error, true),
-        (_, None) => over_http(name, thumbprint).await,
+        (Ok(None), None) => over_http(name, thumbprint).await,
+        (Err(error), None) => {
+            let sight = over_http(name, thumbprint).await;
+            of_dns(format!("{error}; HTTP-01: {}", sight.text), sight.is_wrong)
+        }
     };
     (sight, None)
 }

@@ -49,11 +49,16 @@ impl<'a> Place<'a> {
         let entering = engine.change_dns(|own| drop(own.challenges.insert(order.to_owned(), record.clone())));
         entering.await.map_err(|error| cause_chain(&error))?;
         self.provider.change(std::slice::from_ref(&record), &[]).await?;
-        let (started, servers) = (
-            Instant::now(),
-            messages::ask(self.provider.server(), self.zone, RecordType::NS).await,
-        );
-        let servers = Vec::from_iter(servers.into_iter().flatten().map(|own| format!("{}:53", own.value)));
+        let started = Instant::now();
+        let servers = messages::ask(self.provider.server(), self.zone, RecordType::NS).await;
+        let servers = servers.unwrap_or_else(|error| {
+            tracing::warn!(
+                "the name servers of {} are unknown, so they get {LIMIT:?}: {error}",
+                self.zone
+            );
+            Vec::new()
+        });
+        let servers = Vec::from_iter(servers.iter().map(|own| format!("{}:53", own.value)));
         loop {
             let answers = join_all(
                 servers

@@ -112,10 +112,7 @@ impl<'a> Records<'a> {
     }
 
     async fn now(self) -> i64 {
-        self.manager
-            .now()
-            .await
-            .unwrap_or_else(|| jiff::Timestamp::now().as_second())
+        Engine::clock(Some(self.manager)).await
     }
 
     async fn situation(self) -> Result<Situation, EngineError> {
@@ -150,7 +147,22 @@ impl<'a> Records<'a> {
                 own.owner.clone_from(&owner);
             }
         };
-        self.manager.change_dns(enter).await?;
+        let stored = self.manager.change_dns(enter).await?;
+        if checks_all && crate::pool::address::of(&nodes).is_none() {
+            let lacks = |name: &str| {
+                let mut own = nodes.iter().filter(|node| node.host_name() == name);
+                !known.contains_key(name) && own.any(|node| stored.addresses.get(&node.id) == Some(&None))
+            };
+            for host in hosts.iter().filter(|host| lacks(&host.name)) {
+                self.operator.events.warn_with(
+                    format!(
+                        "host `{}` gets no DNS record: `{}` has no address that clients can use",
+                        host.name, host.login.address
+                    ),
+                    "log in to the host by an address or a name that this machine resolves, or set `x-pool.address`",
+                );
+            }
+        }
         self.apply(checks_all).await
     }
 

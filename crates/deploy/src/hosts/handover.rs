@@ -1,4 +1,4 @@
-//! Keeps new connections to the pool's address or names away from a host before planned work, and lets its open ones end.
+//! Before planned work, keeps new connections to the pool's address or names away from a host, and lets open ones end.
 
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;

@@ -279,6 +279,13 @@ impl Engine {
         )
     }
 
+    /// Returns [`Self::now`], or else the time of this machine.
+    #[doc(hidden)]
+    pub async fn clock(engine: Option<&Engine>) -> i64 {
+        let asking = async { engine?.now().await };
+        asking.await.unwrap_or_else(|| jiff::Timestamp::now().as_second())
+    }
+
     /// Changes the settings that differ, and returns whether there were any. Repeats the change if
     /// others change the cluster at the same time.
     pub async fn tune_cluster(&self, settings: &ClusterSettings) -> Result<bool, EngineError> {

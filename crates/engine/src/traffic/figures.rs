@@ -86,8 +86,7 @@ impl Figures {
 
     /// Returns a manager's time, or else that of this machine.
     pub async fn clock(engines: &Engines) -> i64 {
-        let asking = async { engines.manager.as_ref()?.now().await };
-        asking.await.unwrap_or_else(|| jiff::Timestamp::now().as_second())
+        Engine::clock(engines.manager.as_ref()).await
     }
 
     /// Returns the time from which there are figures.

@@ -26,9 +26,30 @@ async fn of_host(host: &Host) -> (Option<IpAddr>, bool) {
 /// Returns them by host, without those that are not known now. Hosts behind a jump host have one only if all are.
 pub(super) async fn of_hosts(hosts: &[Host]) -> BTreeMap<String, Option<IpAddr>> {
     let all = join_all(hosts.iter().map(of_host)).await;
-    let is_private = all.iter().all(|(_, is_hidden)| *is_hidden);
-    let known = hosts.iter().zip(all).filter(|(_, (address, _))| address.is_some());
-    known
-        .map(|(host, (address, is_hidden))| (host.name.clone(), address.filter(|_| is_private || !is_hidden)))
+    let all = hosts.iter().zip(published(&all));
+    all.filter_map(|(host, address)| Some((host.name.clone(), address?)))
         .collect()
+}
+
+/// `None` is an address that is needed but not known.
+fn published(all: &[(Option<IpAddr>, bool)]) -> Vec<Option<Option<IpAddr>>> {
+    let is_private = all.iter().all(|(_, is_hidden)| *is_hidden);
+    let own = |&(address, is_hidden): &(Option<IpAddr>, bool)| match is_hidden && !is_private {
+        true => Some(None),
+        false => address.map(Some),
+    };
+    all.iter().map(own).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_host_that_clients_reach_needs_an_address() {
+        let own = Some(IpAddr::from([10, 0, 0, 1]));
+        let mixed = [(own, false), (None, false), (own, true), (None, true)];
+        assert_eq!(published(&mixed), [Some(own), None, Some(None), Some(None)]);
+        assert_eq!(published(&mixed[2..]), [Some(own), None]);
+    }
 }
