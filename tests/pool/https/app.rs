@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use hoist_test_support::{Project, docker};
 use http_body_util::{BodyExt, StreamBody};
 use hyper::body::{Body, Frame, Incoming};
 use hyper::server::conn::{http1, http2};
@@ -14,9 +15,12 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use super::ca::Ca;
 
 /// Returns the entries of a service that speaks HTTP/1.1 on port 8001 and HTTP/2 on port 8002.
-pub fn start(ca: &Ca) -> String {
+pub fn start(project: &Project, ca: &Ca) -> String {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/provision/ingress");
-    hoist_test_support::docker(&["build", "--quiet", "--tag=hoist-test-relay", folder]);
+    // Another test's build could move a shared tag to another image. That tag keeps the layers for the next build.
+    let image = format!("{}-relay", project.name);
+    project.cleanup.image(&image);
+    docker(&["build", "--quiet", "--tag=hoist-test-relay", "--tag", &image, folder]);
     let mut relay =
         "global\n maxconn 500\ndefaults\n timeout connect 5s\n timeout client 1m\n timeout server 1m\n".to_owned();
     for version in [1, 2] {
@@ -43,7 +47,7 @@ pub fn start(ca: &Ca) -> String {
         });
     }
     let command = format!("echo '{relay}' >/tmp/relay; exec haproxy -f /tmp/relay");
-    format!("image: hoist-test-relay, command: [sh, -c, {command:?}], stop_grace_period: 3s")
+    format!("image: {image}, command: [sh, -c, {command:?}], stop_grace_period: 3s")
 }
 
 /// Returns the request as text, its header `large`, and a trailer as gRPC has it. `/stream` repeats it forever.

@@ -1,11 +1,12 @@
 //! Runs Debian's `pebble` with a DNS server, behind a proxy that counts requests and adds faults.
 
 use std::net::TcpListener;
+use std::process::Command;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hoist_test_support::{Cleanup, Project, docker, wait_for};
+use hoist_test_support::{Cleanup, CommandResult, Project, docker, isolated, run, wait_for};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::{Request, Response};
@@ -56,6 +57,26 @@ pub fn own_address(cleanup: &Cleanup, network: &str, number: u8) -> String {
         network,
     ]);
     format!("198.18.{number}.1")
+}
+
+/// Requests a URL from one address, and trusts only the project's [`Ca`].
+pub fn curl(project: &Project, address: &str, url: &str, more: &[&str]) -> CommandResult {
+    let mut command = isolated(Command::new("curl"));
+    command.args([
+        "--silent",
+        "--show-error",
+        "--max-time",
+        "10",
+        "--noproxy",
+        "*",
+        "--connect-to",
+        &format!("::{address}:"),
+    ]);
+    run(command
+        .arg("--cacert")
+        .arg(project.path("root.pem"))
+        .args(more)
+        .arg(url))
 }
 
 impl Ca {

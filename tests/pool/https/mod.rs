@@ -8,33 +8,13 @@ mod dns;
 mod routes;
 mod streams;
 
-use std::process::Command;
 use std::time::Duration;
 
-use hoist_test_support::{CommandResult, LocalHost, Project, isolated, json, run, wait_for};
+use hoist_test_support::{LocalHost, Project, json, wait_for};
 use serde_json::Value;
 
 use ca::Ca;
-
-/// Requests a URL from one address, and trusts only the project's [`Ca`].
-pub fn curl(project: &Project, address: &str, url: &str, more: &[&str]) -> CommandResult {
-    let mut command = isolated(Command::new("curl"));
-    command.args([
-        "--silent",
-        "--show-error",
-        "--max-time",
-        "10",
-        "--noproxy",
-        "*",
-        "--connect-to",
-        &format!("::{address}:"),
-    ]);
-    run(command
-        .arg("--cacert")
-        .arg(project.path("root.pem"))
-        .args(more)
-        .arg(url))
-}
+pub use ca::curl;
 
 /// Local hosts with a CA, and the service `web`.
 struct Site {
@@ -50,7 +30,7 @@ impl Site {
         let project = Project::new(env!("CARGO_BIN_EXE_hoist"), test).removed_at_end();
         let ca = ca(&project);
         let mut site = Site {
-            app: app::start(&ca),
+            app: app::start(&project, &ca),
             project,
             ca,
             hosts: Vec::new(),

@@ -263,9 +263,10 @@ fn redirects_yield_to_programs_and_services() {
 fn listener_of_another_kind_is_replaced_only_on_request() {
     let site = Site::new("listener", 1, |project| Ca::start(project, 227, 12, 3600));
     let listener = || site.hosts[0].docker(&["ps", "--quiet", "--filter", "name=hoist-ingress-443"]);
-    let own = "build: {dockerfile_inline: 'FROM hoist-test-relay'}, pull_policy: never, ";
+    let image = format!("{}-relay", site.project.name);
+    let own = format!("build: {{dockerfile_inline: 'FROM {image}'}}, pull_policy: never, ");
     let file = |route: &str| {
-        let app = site.app.replace("image: hoist-test-relay, ", own);
+        let app = site.app.replace(&format!("image: {image}, "), &own);
         let hosts = "x-hosts: {lab: {local: {image: hoist-test-host}}}";
         site.project.compose(&format!(
             "{hosts}\nx-pool: {{docker: {{daemon: {{dns: [{}]}}}}}}\nservices: {{web: {{{app}, x-ingress: {route}}}}}",

@@ -3,7 +3,7 @@
 use hoist_test_support::{inside, json};
 
 use super::Lab;
-use super::servers::sftp;
+use super::sftp::sftp;
 use crate::https::{assert_has, until};
 
 const NEVER: &str = "schedule: 0 3 29 2 *";
@@ -37,7 +37,7 @@ fn run_by_schedule(lab: &Lab, repository: &str) {
 #[test]
 fn good_snapshots_outlast_mistakes() {
     let lab = Lab::new("losses", 1, 238);
-    let repository = &sftp(&lab);
+    let repository = &sftp(&lab.project, &lab.address);
     write(&lab, repository, NEVER, APP);
     lab.hoist("up");
     let host = &lab.project.hosts()[0];
@@ -126,7 +126,7 @@ volumes: {data: {}, files: {}}";
 #[test]
 fn dumps_that_hang_shrink_or_load_nothing_are_reported() {
     let lab = Lab::new("dumps", 1, 237);
-    let repository = &sftp(&lab);
+    let repository = &sftp(&lab.project, &lab.address);
     write(&lab, repository, &format!("{NEVER}, timeout: 40s"), DB);
     lab.hoist("up");
     assert_has(&lab.hoist("plan"), &["has no backup of `/own`"]);

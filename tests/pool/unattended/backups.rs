@@ -3,7 +3,8 @@
 use hoist_test_support::{docker, inside};
 
 use super::Lab;
-use super::servers::{S3, sftp};
+use super::servers::S3;
+use super::sftp::sftp;
 use crate::https::{assert_has, until};
 
 const SHOP: &str = "
@@ -162,7 +163,7 @@ x-backup:
   files: {{/root/.ssh/id_ed25519: id, /root/.ssh/known_hosts: known}}
   schedule: 0 3 29 2 *
   keep: {{daily: 3, weekly: 3}}{}",
-        sftp(&lab),
+        sftp(&lab.project, &lab.address),
         SITE.replace(
             "command: sleep 3600",
             &format!(

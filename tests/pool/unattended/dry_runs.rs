@@ -44,7 +44,7 @@ const LINES: &str = "hosts up --rejoin | nothing
 
 #[test]
 fn dry_runs_name_their_changes_and_make_none() {
-    super::servers::tools();
+    super::sftp::tools();
     let lab = Lab::new("dry", 2, 243);
     let file = |seconds| {
         lab.write(&format!(

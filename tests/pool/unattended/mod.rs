@@ -10,6 +10,7 @@ mod outage;
 mod pruning;
 mod replacing;
 mod servers;
+pub mod sftp;
 mod verdicts;
 
 use hoist_test_support::{CommandResult, LocalHost, Project, json, try_inside};

@@ -3,7 +3,8 @@
 use hoist_test_support::inside;
 
 use super::Lab;
-use super::servers::{S3, sftp};
+use super::servers::S3;
+use super::sftp::sftp;
 use crate::cluster::load::Load;
 use crate::everyday::terminal::Terminal;
 use crate::https::assert_has;
@@ -181,7 +182,7 @@ fn folders_files_and_mount_points_go_back_in_time() {
     let files = "files: {/root/.ssh/id_ed25519: id, /root/.ssh/known_hosts: known}";
     let settings = format!(
         "repository: '{}', password: password, {files}, schedule: 0 3 29 2 *",
-        sftp(&lab)
+        sftp(&lab.project, &lab.address)
     );
     lab.write(&format!(
         "  id: {{file: id}}\n  known: {{file: known_hosts}}\nx-backup: {{{settings}}}{SITE}"

@@ -1,11 +1,10 @@
-//! Runs the servers that a pool calls: webhooks, SeaweedFS as S3, and OpenSSH as SFTP.
+//! Runs the servers that a pool calls: webhooks, and SeaweedFS as S3.
 
-use std::net::TcpListener;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
-use hoist_test_support::{docker, json, run};
+use hoist_test_support::json;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
 use hyper::{Request, Response};
@@ -13,6 +12,7 @@ use hyper_util::rt::TokioIo;
 use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
+use super::sftp::{free_ports, tools};
 use super::{Lab, SECRET};
 use crate::https::until;
 
@@ -95,24 +95,6 @@ impl Webhooks {
     }
 }
 
-fn free_ports<const N: usize>() -> [u16; N] {
-    [(); N]
-        .map(|()| TcpListener::bind("127.0.0.1:0").unwrap())
-        .map(|free| free.local_addr().unwrap().port())
-}
-
-/// Provides the images, and returns the path of SeaweedFS.
-pub fn tools() -> String {
-    run(&mut Command::new(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/setup/backup-tools"
-    )))
-    .succeeds()
-    .stdout
-    .trim()
-    .to_owned()
-}
-
 pub struct S3 {
     pub repository: String,
     /// The URL of the files behind the buckets.
@@ -181,34 +163,4 @@ impl Drop for S3 {
     fn drop(&mut self) {
         let _ended = self.server.kill().and_then(|()| self.server.wait());
     }
-}
-
-/// Starts an SFTP server, and returns the repository. Writes the project's `id` and `known_hosts`.
-pub fn sftp(Lab { project, address, .. }: &Lab) -> String {
-    tools();
-    let ([port], name) = (free_ports(), format!("{}-sftp", project.name));
-    run(Command::new("ssh-keygen")
-        .args(["-t", "ed25519", "-N", "", "-f"])
-        .arg(project.path("id")))
-    .succeeds();
-    let [private, public] = ["id", "id.pub"].map(|file| std::fs::read_to_string(project.path(file)).unwrap());
-    project.write("known_hosts", &format!("[{address}]:{port} {public}"));
-    let script = format!(
-        "umask 077; echo '{private}' >/id; echo '{public}' >/keys; mkdir -p /run/sshd
-        exec /usr/sbin/sshd -D -h /id -f /dev/null -o AuthorizedKeysFile=/keys -o PasswordAuthentication=no \\
-          -o ListenAddress={address}:{port} -o 'Subsystem=sftp internal-sftp'"
-    );
-    project.cleanup.container(&name);
-    docker(&[
-        "run",
-        "--detach",
-        "--network=host",
-        "--name",
-        &name,
-        "--entrypoint=sh",
-        "hoist-test-host",
-        "-c",
-        &script,
-    ]);
-    format!("sftp://root@{address}:{port}//srv/backups")
 }

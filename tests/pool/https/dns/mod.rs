@@ -30,7 +30,7 @@ impl Pool {
         let dns = NameServers::start(&project, &ca.address);
         project.write("ca.key", EXTERNAL_KEY);
         let site = Site {
-            app: super::app::start(&ca),
+            app: super::app::start(&project, &ca),
             project,
             ca,
             hosts: Vec::new(),
@@ -173,6 +173,12 @@ fn faults_of_the_server_harm_no_route(pool: &Pool) {
         assert_has(&output, &["warning: DNS is not up to date", "refuses the key", words]);
     }
     docker(&["stop", &dns.primary]);
+    pool.write("late.shop.test, late.spare.test");
+    site.project.run(&["up"]);
+    until("the provider's error for a certificate", 90, || {
+        let status = site.status().to_string();
+        status.contains("DNS-01: DNS server ns.shop.test:53 does not answer") && status.contains("; HTTP-01: ")
+    });
     pool.write("late.shop.test");
     let result = site.project.run(&["up"]);
     docker(&["start", &dns.primary]);
