@@ -36,14 +36,12 @@ test-%: ## run an area or a topic of tests/areas (make test-hosts)
 	@setup/run-tests $*
 
 test-bare: ## check in a minimal container that setup/ installs all programs that scripts and tests use
-	@setup/packages
-	@setup/engine
-	@setup/bare-root setup/test-bare
+	@setup/run-tests bare
 
 test-install: setup ## install the last commit with cargo and as a Debian package, and deploy with each
 	@setup/test-install
 
-test-full: test-bare ## run all areas but vm
+test-full: ## run all areas but vm that have not passed for this source, and show a table
 	@setup/run-tests full
 
 lint: ## check format, words, clippy, doc comments, shell scripts and dependencies

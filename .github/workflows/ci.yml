@@ -28,6 +28,8 @@ jobs:
     timeout-minutes: 300
     steps:
       - uses: actions/checkout@v4
+        # The area `earlier` builds released commits.
+        with: {fetch-depth: 0}
       - run: rustup toolchain install stable --profile minimal
       - run: sudo --preserve-env=PATH,HOME make ${{ github.event_name == 'push' && 'test-full' || 'test' }}
 

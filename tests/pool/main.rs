@@ -5,6 +5,7 @@ mod attacks;
 mod bare_hosts;
 mod bootstrap;
 mod cluster;
+mod earlier;
 mod environments;
 mod everyday;
 mod faults;

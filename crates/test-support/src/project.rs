@@ -174,6 +174,11 @@ impl Project {
         followed
     }
 
+    /// Lets all further commands run another build of `hoist`.
+    pub fn use_program(&mut self, hoist: &str) {
+        self.hoist = hoist.into();
+    }
+
     /// Sets an environment variable for all further commands.
     pub fn set(&mut self, name: &str, value: &str) {
         self.variables.push((name.to_owned(), value.to_owned()));
