@@ -278,7 +278,7 @@ impl SyntaxError<'_> {
     /// Returns the line that contains a position, without its line break.
     fn line(&self, at: usize) -> Range<usize> {
         let text = self.text();
-        let start = text[..at].rfind('\n').map_or(0, |found| found + 1);
+        let start = text[..at].rfind(['\n', '\r']).map_or(0, |found| found + 1);
         let length = text[start..].split(['\n', '\r']).next().unwrap_or_default().len();
         start..start + length
     }

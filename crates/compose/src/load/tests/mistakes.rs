@@ -42,6 +42,11 @@ fn quotes_and_colons_are_reported_where_they_are_missing() {
             "x-a:\n  - 80:80\n  -81:81\n",
             "3:3 not valid YAML: a space is missing after `-` [write `- 81:81`]",
         ),
+        // A single carriage return ends a line too.
+        (
+            "x-a: b\rc d\n",
+            "1:8 not valid YAML: `:` is missing after `c` [write `c: d`]",
+        ),
         (
             "x-a: b: c\n",
             "1:7 not valid YAML: mapping values are not allowed in this context [put a value that contains `: ` in quotes]",
