@@ -159,6 +159,11 @@ pub fn service(claims: &[Claim], duties: &Duties, nodes: &[ObservedNode]) -> Opt
     })
 }
 
+/// Returns the storage format in the labels of a controller. Its program also knows the earlier ones.
+pub fn format_in<'a>(own: impl IntoIterator<Item = (&'a String, &'a String)>) -> Option<u32> {
+    own.into_iter().find(|(key, _)| *key == labels::FORMAT)?.1.parse().ok()
+}
+
 /// Returns whether a node can run the controller.
 pub fn has_host(nodes: &[ObservedNode]) -> bool {
     nodes.iter().any(|node| node.manager && node.ready && node.active)

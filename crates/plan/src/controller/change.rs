@@ -152,13 +152,16 @@ fn action<'a>(
             super::difference(wanted.as_ref(), observed).or(is_left_over.then_some("left by an interrupted run"))?
         }
     };
+    // A format that only other projects need must not stop this one.
+    let can_stay =
+        (running.as_ref()).is_some_and(|own| duties.format() <= before.format().max(super::format_in(&own.labels)));
     let controller = ControllerPlan {
         change: match (&wanted, running) {
             (None, _) => IngressChange::Remove,
             (_, None) => IngressChange::Create,
             _ => IngressChange::Change,
         },
-        needs_program: running.is_none() && wanted.is_some_and(|own| own.exact_image.is_none()),
+        needs_program: !can_stay && wanted.is_some_and(|own| own.exact_image.is_none()),
         leaving,
     };
     Some((Action::SettleController { controller }, reason))

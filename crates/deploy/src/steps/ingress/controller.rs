@@ -160,8 +160,8 @@ async fn start(
         // An operator without the program keeps the one that runs, if it knows the jobs' format.
         (None, Err(error)) => {
             *placement = running.and_then(|own| own.spec.task_template.as_ref()?.placement.clone());
-            let needed = planned.spec.labels.as_ref().and_then(|own| own.get(labels::FORMAT));
-            let fitting = running.filter(|own| needed.is_none() || own.labels.get(labels::FORMAT) == needed);
+            let needed = planned.spec.labels.as_ref().and_then(controller::format_in);
+            let fitting = running.filter(|own| controller::format_in(&own.labels) >= needed);
             let current = fitting.and_then(image_of).ok_or(error)?;
             of_system::pinned(context, &planned.image, NAME, Some(current)).await?
         }

@@ -9,6 +9,7 @@ use hoist::plan::UpOptions;
 use hoist_engine::{alerts, jobs, labels};
 
 use super::{Lab, deployed};
+use crate::deploy::load_as;
 use crate::seeds::backups;
 use crate::seeds::commands::Ending;
 
@@ -169,6 +170,22 @@ fn recorded_storage_formats_open_whole() {
     assert_whole::<alerts::Receivers>(FORMAT_9, "receivers");
     assert_whole::<hoist_engine::dns::Dns>(FORMAT_9, labels::DNS);
     assert_whole::<Vec<hoist_engine::dns::Zone>>(FORMAT_9, labels::ZONES);
+}
+
+#[test]
+fn without_the_program_only_a_higher_format_is_refused() {
+    let job = "jobs: {tick: {image: tools, triggers: {schedule: ['0 3 * * *']}}}";
+    deployed(1, DB, BACKUP, async |lab| {
+        // No `hoist-controller` is next to this test.
+        let file = |more| Arc::new(load_as("shop", &format!("{}\n{more}", lab.session.file(None))));
+        let (lower, higher) = (file(job), file(BACKUP));
+        lab.project = lower;
+        assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
+        let before = lab.objects().await;
+        lab.project = higher;
+        assert!(matches!(lab.up(UpOptions::default()).await, Ending::Failed(own) if own.contains("hoist-controller")));
+        assert_eq!(lab.objects().await, before);
+    });
 }
 
 #[test]
