@@ -198,7 +198,7 @@ async fn insecure_api_prints_notice_and_can_be_closed() {
     inside(
         &host.id,
         "echo '{}' >/etc/docker/open.json; \
-         printf '[Service]\\nExecStart=\\nExecStart=/usr/sbin/dockerd -H fd:// --config-file /etc/docker/open.json\\n' \
+         printf '[Service]\\nExecStart=\\nExecStart=dockerd -H fd:// --config-file /etc/docker/open.json\\n' \
            >/etc/systemd/system/docker.service.d/zz-open.conf; \
          systemctl daemon-reload; systemctl restart docker.service",
     );
