@@ -110,7 +110,7 @@ pub fn restore<'a>(
         audit::recorded(&target.name, operator, &words, work).await?;
         if target.notify != Default::default() {
             let message =
-                "the file of `save` has no receivers of alerts and no DNS zones; `hoist up` gives them to the pool"
+                "the file of `save` has no receivers of alerts or metrics, DNS zones or external account; `hoist up` gives them to the pool"
                     .to_owned();
             operator.events.note(message);
         }

@@ -53,7 +53,8 @@ pub fn read(tree: &Node, variables: &BTreeMap<String, String>, findings: &mut Fi
                 .and_then(|all| all.get(&key))
                 .map(|own| secret(own, variables).source);
             found.filter(|own| *own != FileSource::External).or_else(|| {
-                let hint = "define it under the top-level `secrets:`, with `file` or `environment`".to_owned();
+                let hint =
+                    "define it under the top-level `secrets:`, with `file`, `environment` or `x-command`".to_owned();
                 findings.error_hint(
                     "this secret is not defined, or external",
                     &node.get("secret")?.place,

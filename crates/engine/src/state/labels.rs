@@ -232,7 +232,7 @@ pub const ROLLBACK_PACE: &str = "dev.hoist.rollback-pace";
 pub const DEFINITION: &str = "dev.hoist.definition";
 /// On a container: the digest of its request, hooks, configs and secrets.
 pub const DIGEST: &str = "dev.hoist.digest";
-/// On a container: the name of the folder with its secrets, in the memory of its host.
+/// On a container: the name of the folder with its secrets on its host.
 pub const SECRETS: &str = "dev.hoist.secrets";
 /// On a container of a replicated job. Swarm numbers these from 0, and omits the 0 in their names.
 pub const REPLICATED_JOB: &str = "dev.hoist.replicated-job";

@@ -45,6 +45,8 @@ pub(crate) fn why_no_counterpart(kind: &str) -> &'static str {
     let begins = |known: &[&str]| known.iter().any(|begin| kind.starts_with(begin));
     if begins(&BALANCING) {
         "use `x-ingress` of the services; Hoist balances the load between their replicas"
+    } else if begins(&["OS::Designate::Record"]) {
+        "`x-pool.dns` keeps the records of routes"
     } else if begins(&AGENT) {
         "only Heat's agent uses it; add it to the `user_data` file, or convert it to a service"
     } else if begins(&SCALING) {
