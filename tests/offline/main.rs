@@ -15,4 +15,5 @@ mod planning;
 mod released_paths;
 mod silent_cloud;
 mod simulated_engine;
+mod stored_formats;
 mod ui;

@@ -204,7 +204,11 @@ jobs:
     pool.hoist("backup restore rows --replace");
     pool.assert_whole("two");
     pool.hoist("backup now");
-    assert_kept(&snapshots, &pool.list("backup ls"), &["id", "time", "volume"]);
+    assert_kept(
+        &snapshots,
+        &pool.list("backup ls"),
+        &["snapshot", "time", "volume", "bytes"],
+    );
 
     let file = file.replace("'* * * * *'", "['* * * * *']");
     pool.project.write("token", "0123456789abcdef0123456789abcdef");

@@ -180,10 +180,16 @@ fn without_the_program_only_a_higher_format_is_refused() {
         let file = |more| Arc::new(load_as("shop", &format!("{}\n{more}", lab.session.file(None))));
         let (lower, higher) = (file(job), file(BACKUP));
         lab.project = lower;
-        assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
+        let options = UpOptions {
+            remove_orphans: true,
+            ..UpOptions::default()
+        };
+        assert_eq!(lab.up(options).await, Ending::Succeeded);
+        assert_eq!(lab.stored().await.1[labels::FORMAT], "4");
         let before = lab.objects().await;
         lab.project = higher;
-        assert!(matches!(lab.up(UpOptions::default()).await, Ending::Failed(own) if own.contains("hoist-controller")));
+        let ending = format!("{:?}", lab.up(UpOptions::default()).await);
+        assert!(ending.contains("needs the program"), "{ending}");
         assert_eq!(lab.objects().await, before);
     });
 }
