@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use hoist_test_support::{LocalHost, Project, Running, docker, engine_start, inside};
 
-use crate::cluster::host_updates::{COMPOSE, address, compose_on, deployed, deployed_from, version};
+use crate::cluster::host_updates::{address, compose_on, deployed, deployed_from, version};
 use crate::cluster::load::Load;
 
 /// Returns the least number of kills for each command.
@@ -72,7 +72,7 @@ fn killed_engine_updates_continue_without_a_failed_request() {
 
 #[test]
 fn only_host_gets_updates_and_a_reboot() {
-    let compose = COMPOSE.replace("count: 3", "count: 1");
+    let compose = compose_on("12").replace("count: 3", "count: 1");
     let project = crate::cluster::project("patch-os", &compose);
     let up = project.stderr_of(0, &["up"]);
     assert!(up.contains("on 1 host is out of support"), "{up}");
