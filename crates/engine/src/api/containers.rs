@@ -296,7 +296,8 @@ impl Engine {
             path: folder.to_owned(),
             ..UploadToContainerOptions::default()
         };
-        self.docker
+        self.with_time_for(&archive)
+            .docker
             .upload_to_container(container, Some(options), bollard::body_full(archive.into()))
             .await
             .map_err(self.failed(action))

@@ -293,8 +293,9 @@ impl Engine {
             tag: Some(tag.to_owned()),
             ..CreateImageOptions::default()
         };
+        let engine = self.with_time_for(&archive);
         let body = bollard::body_full(archive.into());
-        let mut responses = self.docker.create_image(Some(options), Some(body), None);
+        let mut responses = engine.docker.create_image(Some(options), Some(body), None);
         while let Some(response) = responses.next().await {
             response.map_err(self.failed(format!("import image `{name}`")))?;
         }

@@ -21,6 +21,8 @@ use crate::models;
 
 /// Time limit for the start of a response, unless a call sets another one.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
+/// The slowest upload that a call waits for, in bytes per second.
+const SLOWEST_UPLOAD: usize = 50_000;
 
 /// One Docker Engine. Clones are cheap and share the pooled connections.
 #[derive(Debug, Clone)]
@@ -91,6 +93,11 @@ impl Engine {
         let seconds = timeout.as_secs() + u64::from(timeout.subsec_nanos() > 0);
         engine.docker.set_timeout(Duration::from_secs(seconds.max(1)));
         engine
+    }
+
+    /// Returns this engine with more time for a call that it answers only after it has processed these bytes.
+    pub(crate) fn with_time_for(&self, body: &[u8]) -> Engine {
+        self.with_timeout(self.docker.timeout() + Duration::from_secs((body.len() / SLOWEST_UPLOAD) as u64))
     }
 
     /// Returns the engine's address for messages.
@@ -174,4 +181,51 @@ pub struct Engines {
     /// Engines by host name, in the pool's order. Without a pool, the only one is the engine of the
     /// Docker context.
     pub hosts: IndexMap<String, Engine>,
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+
+    use super::*;
+    use crate::containers::UploadedFile;
+    use crate::transport::in_memory::{Connect, connecting_with};
+
+    /// Answers a request after its body has passed a link of 100 kB/s.
+    async fn answer_slowly(mut stream: DuplexStream) -> std::io::Result<()> {
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            head.push(stream.read_u8().await?.into());
+        }
+        let length = head.lines().find_map(|line| line.strip_prefix("content-length: "));
+        let mut body = vec![0; length.map_or(0, |text| text.parse().unwrap())];
+        tokio::time::sleep(Duration::from_secs(body.len() as u64 / 100_000)).await;
+        stream.read_exact(&mut body).await?;
+        let answer = "HTTP/1.1 200 OK\r\napi-version: 1.41\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+        stream.write_all(answer.as_bytes()).await
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn large_uploads_pass_a_slow_link() {
+        let connect: Connect = Arc::new(|_| {
+            let (near, far) = tokio::io::duplex(1 << 20);
+            tokio::spawn(answer_slowly(far));
+            Box::pin(async { Ok(near) })
+        });
+        let endpoint = Endpoint::Tcp {
+            address: "slow.test".into(),
+            port: 2375,
+        };
+        let engine = connecting_with(connect, async { Engine::new("web-1", &endpoint).unwrap() }).await;
+        let content = vec![0; 20_000_000];
+        engine.import_image("own:1", content.clone()).await.unwrap();
+        let file = UploadedFile {
+            path: "program".into(),
+            content,
+            mode: 0o555,
+            user: 0,
+            group: 0,
+        };
+        engine.upload("helper", "/", &[file]).await.unwrap();
+    }
 }
