@@ -179,7 +179,9 @@ impl BootstrapError {
             BootstrapError::DaemonJson { .. } => {
                 "fix or remove the file on the host; Hoist does not change invalid files".to_string()
             }
-            BootstrapError::Step { .. } => "run the same command again to continue".to_string(),
+            BootstrapError::Step { host, .. } => format!(
+                "run the same command again to continue; if the error stays, remove its cause with `hoist hosts ssh {host}`"
+            ),
             BootstrapError::FirstContainer { host, reason } => {
                 let see_log = format!(
                     "see the log with `hoist hosts ssh {host} sudo journalctl -u docker`, fix the host and run the same \

@@ -188,6 +188,12 @@ impl EngineError {
             return Some(hint);
         }
         Some(match self {
+            EngineError::Unreachable { engine, endpoint, .. } if endpoint.ends_with(crate::Endpoint::FORWARDED_SOCKET) => {
+                format!(
+                    "run `hoist hosts ssh {engine} docker version` to see why: Docker must run there, and the user must \
+                     be in the group `docker`"
+                )
+            }
             EngineError::Unreachable { endpoint, .. } if endpoint.starts_with("unix://") => {
                 "start the Docker Engine of this machine, or choose another one with `docker context use` or `DOCKER_HOST`".into()
             }
@@ -253,5 +259,27 @@ pub(crate) fn without_environment(message: String) -> String {
             &message[..start]
         ),
         None => format!("{}a variable of the environment is not accepted", &message[..start]),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hint_for_a_forwarded_socket_is_about_its_host() {
+        let hint = |socket: &str| {
+            let (engine, endpoint) = ("web-1".into(), format!("unix:///run/{socket}"));
+            let source = "reset".into();
+            EngineError::Unreachable {
+                engine,
+                endpoint,
+                source,
+            }
+            .hint()
+            .unwrap()
+        };
+        assert!(hint(crate::Endpoint::FORWARDED_SOCKET).contains("hoist hosts ssh web-1"));
+        assert!(hint("docker.sock").contains("of this machine"));
     }
 }

@@ -126,7 +126,7 @@ pub(crate) fn effect(finding: &Finding) -> String {
 fn cure(cure: &Cure) -> String {
     match cure {
         Cure::ShareVolume { volume } => format!(
-            "replace volume `{volume}` with one on a network file system (`driver_opts: {{type: nfs}}`), on Cinder or of a volume plugin, and copy its data there"
+            "replace volume `{volume}` with one on a network file system (`driver_opts: {{type: nfs}}`) or of a volume plugin, and copy its data there; Cinder keeps the data too, but the service waits for `hoist up`"
         ),
         Cure::Restart { service } => format!("give `{service}` the restart policy `on-failure` or `any`"),
         Cure::Replicas { service, replicas } => format!("set `deploy.replicas: {replicas}` for `{service}`"),

@@ -9,6 +9,7 @@ use openssh::{ForwardType, Socket, Stdio};
 
 use super::session::SshSession;
 use crate::BootstrapError;
+use hoist_engine::Endpoint;
 use hoist_engine::error::cause_chain;
 
 const REMOTE_SOCKET: &str = "/var/run/docker.sock";
@@ -55,7 +56,7 @@ impl SshSession {
             output: Vec::new(),
         };
         let master = self.master().map_err(failed)?;
-        let socket = master.directory.join("docker.sock");
+        let socket = master.directory.join(Endpoint::FORWARDED_SOCKET);
         master
             .session
             .request_port_forward(

@@ -30,6 +30,11 @@ pub enum Endpoint {
     },
 }
 
+impl Endpoint {
+    /// The file name of a socket that is forwarded over SSH. It tells a host's engine from that of this machine.
+    pub const FORWARDED_SOCKET: &str = "tunnel.sock";
+}
+
 impl std::fmt::Display for Endpoint {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
