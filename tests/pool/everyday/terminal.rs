@@ -47,6 +47,8 @@ impl Terminal {
     /// Types as soon as the program takes single keys.
     pub fn press(&mut self, keys: &str) -> &mut Terminal {
         wait_for("raw mode", LIMIT, || {
+            let shown: Vec<u8> = self.screen.try_iter().flatten().collect();
+            self.unread.push_str(&String::from_utf8_lossy(&shown));
             self.is_raw().then_some(()).ok_or_else(|| self.unread.clone())
         });
         self.keyboard.write_all(keys.as_bytes()).unwrap();

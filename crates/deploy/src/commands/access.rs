@@ -34,7 +34,7 @@ impl HostAccess {
 
     /// Returns the first running container, or else the first stopped one.
     pub async fn existing(&self) -> Result<Replica, DeployError> {
-        let SelectedContainers { replicas, silent } = self.selection.find(&self.pool).await?;
+        let SelectedContainers { replicas, silent } = self.selection.find_any_running(&self.pool).await?;
         if let Some(running) = replicas.iter().find(|replica| replica.container.is_running()) {
             return Ok(running.clone());
         }
@@ -49,7 +49,7 @@ impl HostAccess {
 
     /// Returns the containers that run or can start again. Excludes those of ended Swarm tasks.
     pub async fn all(&self) -> Result<SelectedContainers, DeployError> {
-        let mut found = self.selection.find(&self.pool).await?;
+        let mut found = self.selection.find_on_all_hosts(&self.pool).await?;
         found
             .replicas
             .retain(|replica| replica.container.is_running() || !replica.container.is_task());

@@ -121,6 +121,16 @@ impl Selection {
         self.select(pool, (containers, silent)).await
     }
 
+    /// Does the same as [`Self::find`] for a command that needs one running container. It waits for slow
+    /// hosts only if the others have none: an idle host answers first.
+    pub(super) async fn find_any_running(&self, pool: &Pool) -> Result<SelectedContainers, DeployError> {
+        let found = self.find(pool).await?;
+        if found.silent.is_empty() || found.replicas.iter().any(|replica| replica.container.is_running()) {
+            return Ok(found);
+        }
+        Box::pin(self.find_on_all_hosts(pool)).await
+    }
+
     fn engines(&self, pool: &Pool) -> Engines {
         let mut engines = pool.engines.clone();
         engines.hosts.retain(|host, _| self.has_host(host));
@@ -188,7 +198,7 @@ impl Selection {
     ///
     /// As for [`Self::find`], or no replica runs.
     pub async fn first_running(&self, pool: &Pool) -> Result<Replica, DeployError> {
-        let SelectedContainers { replicas, silent } = self.find(pool).await?;
+        let SelectedContainers { replicas, silent } = self.find_any_running(pool).await?;
         match replicas.into_iter().find(|replica| replica.container.is_running()) {
             Some(replica) => Ok(replica),
             None if silent.is_empty() => Err(self.not_running()),

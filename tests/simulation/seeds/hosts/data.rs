@@ -1,6 +1,7 @@
 //! Runs sequences of commands and faults on services with data. Each replica that starts must find
 //! the marker of its predecessor, unless the operator has asked for the loss.
 
+mod access;
 mod cases;
 mod certificates;
 mod image_stores;

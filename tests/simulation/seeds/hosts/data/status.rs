@@ -70,7 +70,7 @@ pub fn problems(summary: &Summary) -> Vec<String> {
         .collect()
 }
 
-fn all_of(project: &Arc<hoist_compose::Project>) -> Selection {
+pub fn all_of(project: &Arc<hoist_compose::Project>) -> Selection {
     Selection {
         project: Arc::clone(project),
         by_labels: true,
