@@ -67,8 +67,6 @@ struct LineQueue {
     /// The timestamp of the last line that existed when following began. Cleared when that line
     /// arrives.
     backlog_end: Option<Timestamp>,
-    /// A line has waited too long, so the whole queue is passed on.
-    is_overdue: bool,
 }
 
 struct QueuedLine {
@@ -95,7 +93,6 @@ impl Merge {
             space: Space(Arc::new(Semaphore::new(CAPACITY))),
             awaited_until: None,
             backlog_end: None,
-            is_overdue: false,
         });
         // The first line takes longer, because it needs a connection.
         queue.awaited_until = Some(self.delay.map_or(Duration::MAX, |delay| self.clock + 2 * delay));
@@ -142,12 +139,6 @@ impl Merge {
     /// Advances the clock.
     pub fn waited(&mut self, time: Duration) {
         self.clock += time;
-        for queue in self.queues.values_mut().filter(|_| self.delay.is_some()) {
-            queue.is_overdue |= queue
-                .lines
-                .front()
-                .is_some_and(|first| self.clock - first.clock.max(self.backlog_read) >= LONGEST_WAIT);
-        }
     }
 
     /// Records that the logs of all containers that existed at `began` are open.
@@ -171,8 +162,11 @@ impl Merge {
                 // A delay would limit the throughput of a fast log.
                 || queues().any(|queue| queue.space.is_scarce())
         };
-        let is_next =
-            queues().any(|queue| queue.is_overdue) || (!queues().any(is_awaited) && self.delay.is_none_or(is_due));
+        let is_overdue = |first: &QueuedLine| {
+            self.delay.is_some() && self.clock - first.clock.max(self.backlog_read) >= LONGEST_WAIT
+        };
+        let is_next = queues().filter_map(|queue| queue.lines.front()).any(is_overdue)
+            || (!queues().any(is_awaited) && self.delay.is_none_or(is_due));
         if is_next { self.pop_oldest() } else { None }
     }
 
@@ -185,9 +179,7 @@ impl Merge {
             let until = self.clock + queue.backlog_end.map_or(delay, |_| LONGEST_WAIT);
             queue.awaited_until = queue.awaited_until.map(|_| until);
         }
-        let first = queue.lines.pop_front()?;
-        queue.is_overdue &= !queue.lines.is_empty();
-        Some(first.admitted.line)
+        Some(queue.lines.pop_front()?.admitted.line)
     }
 }
 
@@ -267,6 +259,18 @@ mod tests {
         merge.waited(LONGEST_WAIT);
         write(&mut merge, "behind", 1);
         assert_eq!(ready(&mut merge), "19");
+    }
+
+    #[test]
+    fn overdue_line_takes_no_new_line_with_it() {
+        let mut merge = Merge::new(Some(DELAY));
+        write(&mut merge, "first", 1);
+        merge.waited(LONGEST_WAIT);
+        write(&mut merge, "first", 3);
+        assert_eq!(ready(&mut merge), "1");
+        write(&mut merge, "second", 2);
+        merge.waited(LONGEST_WAIT);
+        assert_eq!(ready(&mut merge), "23");
     }
 
     #[test]
