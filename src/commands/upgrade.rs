@@ -84,7 +84,7 @@ pub async fn upgrade(arguments: UpgradeArguments, settings: &Settings, output: &
         let operator = settings.read_only_operator(output);
         let planned = hoist_deploy::commands::rolling_upgrade::planned(&project, &operator, &request).await?;
         let (begun, upgrade) = (&planned.sequence, &request.upgrade);
-        let steps: Vec<_> = begun.now.steps(begun.last, upgrade.batch).collect();
+        let steps = begun.steps(upgrade.batch);
         // Scripts read the table.
         if !planned.plan.is_empty() {
             output.remark(&crate::ui::plan::render(&planned.plan));

@@ -98,6 +98,19 @@ fn events_continue_after_a_lost_connection() {
     assert_eq!(all.iter().filter(|event| event["action"] == "start").count(), 1);
 }
 
+#[test]
+fn dry_run_of_an_upgrade_has_one_writer_at_a_time() {
+    let writer = format!("{{{SLEEPS}, volumes: ['data:/data']}}");
+    let file = format!("volumes: {{data: }}\nservices: {{old: {writer}, new: {writer}}}\n");
+    let project = crate::everyday::project("writers", &file);
+    project.hoist(&["up", "-d", "old"]);
+    let steps = printed(&project, "upgrade --dry-run old new");
+    assert_eq!(
+        Vec::from_iter(steps.split_whitespace()).join(" "),
+        "old new 1 0 0 0 0 1"
+    );
+}
+
 pub fn on_pool(pool: &Pool) {
     let compose = |constraint: &str| {
         format!(
