@@ -183,6 +183,8 @@ fn start_first_applies_only_without_shared_resources() {
     };
     assert_eq!(starts_first("ports: ['80']", "start-first"), (true, 0));
     assert_eq!(starts_first("ports: ['80']", "stop-first"), (false, 0));
+    let only_back = "stop-first}, rollback_config: {order: start-first";
+    assert_eq!(starts_first("ports: ['80']", only_back), (false, 0));
     assert_eq!(starts_first("ports: ['8080:80']", "start-first"), (false, 1));
     assert_eq!(starts_first("volumes: ['data:/data']", "start-first"), (false, 1));
 }

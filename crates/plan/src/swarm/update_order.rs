@@ -20,11 +20,11 @@ pub(crate) struct Capacity {
 
 /// Returns whether the file asks for start-first, in updates or in rollbacks.
 pub(crate) fn starts_first(service: &Service) -> bool {
-    let asks = |config: &Option<UpdateConfig>| {
-        let order = config.as_ref().and_then(|config| config.order.as_deref());
-        order == Some(START_FIRST)
-    };
-    asks(&service.deploy.update) || asks(&service.deploy.rollback)
+    is_start_first(service.deploy.update.as_ref()) || is_start_first(service.deploy.rollback.as_ref())
+}
+
+pub(crate) fn is_start_first(config: Option<&UpdateConfig>) -> bool {
+    config.and_then(|config| config.order.as_deref()) == Some(START_FIRST)
 }
 
 /// Returns why a replica of a Swarm service and its successor cannot run at the same time. `None`

@@ -310,7 +310,7 @@ fn starts_first(
 ) -> bool {
     let serves = current.state == "running" && planned.must_be == Readiness::Running;
     let moves = moves(builder, planned);
-    if !serves || !(moves || update_order::starts_first(service)) {
+    if !serves || !(moves || update_order::is_start_first(service.deploy.update.as_ref())) {
         return false;
     }
     let same_host = current.host == planned.host;
