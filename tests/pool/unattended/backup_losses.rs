@@ -162,4 +162,8 @@ fn dumps_that_hang_shrink_or_load_nothing_are_reported() {
         inside(&lab.project.hosts()[0].id, "docker volume ls -qf name=hoist-dump"),
         ""
     );
+    assert_has(&lab.hoist("backup restore data files"), &["may start without its data"]);
+    write(&lab, repository, NEVER, &next);
+    lab.hoist("backup restore data --replace");
+    assert_has(&lab.hoist("exec next cat /data/loaded"), &["9\n10\n"]);
 }

@@ -31,6 +31,15 @@ pub(super) struct PendingLoad {
     pub command: String,
     /// Has the dump.
     pub volume: String,
+    /// The volume or path that gets the data.
+    pub place: String,
+}
+
+/// What follows if a `load` seems to have written nothing. A dump without rows can seem so too.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum IfUnwritten {
+    Fail,
+    Warn,
 }
 
 fn unusable(service: &Service, reason: String, log: Vec<String>) -> DeployError {
@@ -104,27 +113,25 @@ impl Scratch<'_> {
     }
 
     /// Returns a line for each file of a volume or path, which starts with its size.
-    async fn files(&self, place: Option<&str>) -> Result<String, DeployError> {
-        let Some(place) = place else { return Ok(String::new()) };
+    async fn files(&self, place: &str) -> Result<String, DeployError> {
         let listed = self
             .restic("list the files", &["hoist-files"], vec![mount(place, "/backup/data")])
             .await?;
         Ok(String::from_utf8_lossy(&listed).into_owned())
     }
 
-    /// Starts the service of a dump without a network, runs its `load`, and stops it. Fails unless that
-    /// writes to the volume or path `watched`.
+    /// Starts the service of a dump without a network, runs its `load`, and stops it.
     pub(super) async fn load(
         &self,
         load: &PendingLoad,
         places: &Places,
-        watched: Option<&str>,
+        if_unwritten: IfUnwritten,
     ) -> Result<(), DeployError> {
         let service = &self.session.project.services[&load.service];
         let (id, _) = self
             .start(service, places, "none", Some(mount(&load.volume, DUMP)))
             .await?;
-        let before = self.files(watched).await?;
+        let before = self.files(&load.place).await?;
         let script = format!("exec <{DUMP}/output\n{}", load.command);
         let command = hoist_engine::jobs::shell_command(&script);
         let mut output = Tail::default();
@@ -144,17 +151,20 @@ impl Scratch<'_> {
                 ));
             }
         }
-        let is_unchanged = watched.is_some() && self.files(watched).await? == before;
+        let is_unchanged = self.files(&load.place).await? == before;
         self.engine
             .stop_container(&id, service.stop_grace_period.max(Some(STOP_LIMIT)))
             .await?;
         // A database in memory writes its data only when it stops. The others write a little then.
-        if is_unchanged && size(&self.files(watched).await?) <= size(&before) + size(&before) / 10 {
-            return Err(unusable(
-                service,
-                "its `load` has written nothing to the volume".to_owned(),
-                output.lines(),
-            ));
+        if is_unchanged && size(&self.files(&load.place).await?) <= size(&before) + size(&before) / 10 {
+            let reason = "its `load` has written nothing to the volume";
+            if if_unwritten == IfUnwritten::Fail {
+                return Err(unusable(service, reason.to_owned(), output.lines()));
+            }
+            self.session.operator.events.warn_with(
+                format!("service `{}` may start without its data: {reason}", service.name),
+                "check its data; if it is missing, correct `x-backup.load`, and restore this snapshot again with `--replace`",
+            );
         }
         for line in output.lines() {
             self.session.note(format!("`load` says: {line}"));

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use tokio_util::sync::CancellationToken;
 
-use super::isolated::Places;
+use super::isolated::{IfUnwritten, Places};
 use super::scratch::between_cleanups;
 use super::swap::{RestoredCopy, Swap, SwapState};
 use super::{SnapshotChoice, list_on_spare_host, named_source, usable_hosts};
@@ -238,15 +238,15 @@ async fn fetch(swaps: &[&Swap<'_>]) -> Result<(), DeployError> {
     let (mut places, mut loads) = (BTreeMap::<&str, Places>::new(), Vec::new());
     for swap in swaps {
         let (place, load) = swap.fetch().await?;
-        loads.extend(load.map(|load| (swap, load, place.clone())));
+        loads.extend(load.map(|load| (swap, load)));
         places
             .entry(&swap.copy.host)
             .or_default()
             .insert(swap.copy.source.name.clone(), place);
     }
-    for (swap, load, place) in loads {
+    for (swap, load) in loads {
         swap.scratch
-            .load(&load, &places[swap.copy.host.as_str()], Some(&place))
+            .load(&load, &places[swap.copy.host.as_str()], IfUnwritten::Fail)
             .await?;
     }
     for swap in swaps {

@@ -1,7 +1,7 @@
 //! Writes snapshots to volumes and paths of a host.
 
 use super::Snapshot;
-use super::isolated::{PendingLoad, Places};
+use super::isolated::{IfUnwritten, PendingLoad, Places};
 use super::scratch::{Scratch, interruptibly, mount};
 use crate::data::paths;
 use crate::error::DeployError;
@@ -31,9 +31,10 @@ pub async fn write(session: &Session, copies: &[(&DataSource, &Snapshot, &str)])
             scratch.record_as_copied(source).await?;
             loads.extend(load.map(|load| (scratch, load)));
         }
+        // There is no other data to keep, so an uncertain check must not prevent the restore.
         for (scratch, load) in loads {
             scratch
-                .load(&load, &scratch.present(&load.service).await?, None)
+                .load(&load, &scratch.present(&load.service).await?, IfUnwritten::Warn)
                 .await?;
         }
         Ok(())
@@ -94,6 +95,7 @@ impl Scratch<'_> {
             service,
             command,
             volume,
+            place: place.to_owned(),
         }))
     }
 

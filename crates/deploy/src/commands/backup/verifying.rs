@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::isolated::Places;
+use super::isolated::{IfUnwritten, Places};
 use super::scratch::{Scratch, interruptibly};
 use super::{Access, Snapshot, check_file, newest, snapshots};
 use crate::data::backups::await_run;
@@ -104,11 +104,11 @@ async fn run(scratch: &Scratch<'_>, observed: &Observation) -> Result<Vec<Snapsh
         };
         warn_of_gaps(scratch, snapshot, &all).await?;
         let load = scratch.fetch(snapshot, source, &place).await?;
-        loads.extend(load.map(|load| (load, place.clone())));
+        loads.extend(load);
         places.insert(source.name.clone(), place);
     }
-    for (load, place) in &loads {
-        scratch.load(load, &places, Some(place)).await?;
+    for load in &loads {
+        scratch.load(load, &places, IfUnwritten::Fail).await?;
     }
     let network = scratch.name("");
     scratch
