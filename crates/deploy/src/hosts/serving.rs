@@ -162,8 +162,8 @@ pub(crate) async fn restore(node: &ObservedNode, engines: &Engines, operator: &O
         let Some(exact) = exact.filter(|_| may_run_on(&service, node)) else {
             continue;
         };
-        // An image that is copied by id loses its name, so try to copy it by name first.
-        let name = service.labels.get(labels::STACK_IMAGE).filter(|_| exact.is_id());
+        // A copy by id or alias alone would lack the name that the Compose file has.
+        let name = service.labels.get(labels::STACK_IMAGE);
         let names = Vec::from_iter(
             name.map(|name| ImageName::parse(name))
                 .into_iter()
@@ -172,16 +172,19 @@ pub(crate) async fn restore(node: &ObservedNode, engines: &Engines, operator: &O
         for other in engines.hosts.values().filter(|other| other.name != new.name) {
             let found = other.images(&names).await?;
             let Some(there) = found.get(&exact) else { continue };
+            let is_same = |name: &&ImageName| found.get(*name).is_some_and(|image| image.id == there.id);
+            let name = names.iter().find(is_same).unwrap_or(&exact);
             if !exact.is_id() {
                 // This takes the build for the platform of the host.
                 from_hosts::copy_among_hosts(engines, &exact, std::slice::from_ref(&new.name)).await?;
+                if !images::is_in_no_registry(name) && !name.has_digest() {
+                    new.tag(exact.as_str(), name).await?;
+                }
                 break;
             }
             if !has_same_store(other, new).await? {
                 return Err(EngineError::other_store(&new.name, &exact).into());
             }
-            let is_same = |name: &&ImageName| found.get(*name).is_some_and(|image| image.id == there.id);
-            let name = names.iter().find(is_same).unwrap_or(&exact);
             let copied = transfer(other, std::slice::from_ref(new), name, |_, _| ()).await?;
             copied.into_values().try_for_each(|arrived| arrived.map(drop))?;
             break;
