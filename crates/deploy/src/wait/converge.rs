@@ -1,6 +1,6 @@
 //! Waits until the replicas of a Swarm service are up, or until waiting longer is pointless.
 //!
-//! Only reads the state of tasks. Swarm itself restarts, moves and updates replicas.
+//! Swarm itself restarts, moves and updates replicas.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::Instant;
 
+use super::aborted_start::{Resumption, is_aborted};
 use super::condition::{INTERVAL, is_alive, none_stopping};
 use super::failure_reason::{UNHEALTHY, replica_ended, why_it_ended, why_replica_failed};
 use super::{blocked, swarm_update};
@@ -78,7 +79,8 @@ fn summarize(
         .filter(|task| task.state == TaskState::Pending)
         .find_map(|task| task.error.clone().filter(|error| error.contains("no suitable node")));
     let message = ended
-        .first()
+        .iter()
+        .find(|task| !is_aborted(task))
         .map(why_it_ended)
         .or_else(|| no_host.as_deref().map(no_host_yet))
         .or_else(|| (replicas.completed > 0).then(|| format!("{} completed", replicas.completed)))
@@ -167,6 +169,7 @@ async fn until_up(
     let mut watch = blocked::StallTimer::default();
     let mut told = (u64::MAX, None);
     let mut examined = BTreeSet::new();
+    let (mut resumption, mut requested) = (Resumption::default(), started);
     loop {
         let tasks = context
             .tasks
@@ -209,7 +212,7 @@ async fn until_up(
             (true, None) => up_since = Some(Instant::now()),
             (true, Some(_)) => {}
         }
-        let settled = match up_since.map(|since| since.elapsed()) {
+        let mut settled = match up_since.map(|since| since.elapsed()) {
             None => false,
             Some(_) if checked || desired == 0 => true,
             Some(elapsed) if elapsed < SETTLE => false,
@@ -229,6 +232,10 @@ async fn until_up(
         if let Some(stopped) = stopped {
             return Err(stopped);
         }
+        if !old.is_empty() && Box::pin(resumption.attend(context, service, &tasks, &now.ended)).await? {
+            (settled, requested) = (false, Instant::now());
+        }
+        now.ended.retain(|task| !is_aborted(task));
         if settled
             && planned
                 .spec
@@ -257,7 +264,7 @@ async fn until_up(
         // Keep waiting while an old replica is stopping.
         let all_keep_running = now.old as u64 == now.kept && now.running + now.kept >= desired;
         let enough = now.running == 0 || all_keep_running;
-        if now.old > 0 && enough && started.elapsed() > UPDATE_BEGINS && !is_updating(context, id).await? {
+        if now.old > 0 && enough && requested.elapsed() > UPDATE_BEGINS && !is_updating(context, id).await? {
             // The cluster does not replace the remaining old tasks, so they already match the
             // specification. Either nothing differed, or an incomplete earlier update had not
             // reached them. The replicas that it had started may still be stopping.

@@ -1,5 +1,6 @@
 //! Waits until changes have taken effect, and finds out why they have not.
 
+mod aborted_start;
 pub mod address_probe;
 mod blocked;
 pub(crate) mod condition;

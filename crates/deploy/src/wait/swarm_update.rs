@@ -6,6 +6,7 @@
 
 use std::collections::BTreeSet;
 
+use super::aborted_start::is_aborted;
 use super::failure_log;
 use super::failure_reason::{UNHEALTHY, replica_ended, why_replica_failed};
 use crate::error::{RestoredReplicas, StepError};
@@ -39,9 +40,10 @@ pub(crate) async fn find(
             service: planned.service.clone(),
         }));
     }
-    let paused = service.update_state.as_deref() == Some("paused") && !ended.is_empty();
+    let paused = service.update_state.as_deref() == Some("paused") && !ended.iter().all(is_aborted);
     if paused || is_rolled_back(&service) {
-        return Ok(Some(explain(context, &planned.service, &service, ended.first()).await?));
+        let task = ended.iter().min_by_key(|task| is_aborted(task));
+        return Ok(Some(explain(context, &planned.service, &service, task).await?));
     }
     Ok(None)
 }

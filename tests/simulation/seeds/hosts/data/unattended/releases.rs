@@ -77,6 +77,16 @@ impl Lab {
         running.map(|task| task["ID"].to_string()).collect()
     }
 
+    fn fail_starts(&self, message: &str, times: usize) {
+        let refusal = hoist_simulated_engine::Refusal {
+            status: 500,
+            message: message.to_owned(),
+        };
+        self.world
+            .pool
+            .with(|state| state.answer_instead("lab-1", "task", times, Err(refusal)));
+    }
+
     fn set_engines(&self, api: &str) {
         for host in crate::seeds::files::HOSTS {
             self.world.pool.with(|state| state.set_api_version(host, api)).unwrap();
@@ -283,16 +293,42 @@ fn hook_starts_again_if_the_engine_fails_to_mount_secrets() {
     deployed(1, web, "", async |lab| {
         let busy = "unable to remount dir as readonly: device or resource busy";
         for (message, times, succeeds) in [("no such file", 1, false), (busy, 3, false), (busy, 2, true)] {
-            let refusal = hoist_simulated_engine::Refusal {
-                status: 500,
-                message: message.to_owned(),
-            };
-            lab.world
-                .pool
-                .with(|state| state.answer_instead("lab-1", "task", times, Err(refusal)));
+            lab.fail_starts(message, times);
             lab.write(&web.replace(":1", ":2"), "");
             let ending = lab.up(UpOptions::default()).await;
             assert_eq!(ending == Ending::Succeeded, succeeds, "{ending:?}");
         }
     });
+}
+
+#[test]
+fn update_continues_after_the_engine_aborts_a_start() {
+    let aborted = "Canceled: context canceled";
+    for (replicas, pace, errors, failure) in [
+        (1, "", &[aborted][..], None),
+        (3, "", &[aborted], None),
+        (3, "delay: 20s", &[aborted], None),
+        (3, "parallelism: 0", &[aborted; 3], None),
+        (3, "", &[aborted, "no such file"], Some("no such file; 2 of 3 replicas")),
+        (3, "failure_action: rollback", &[aborted], Some("rolled back")),
+    ] {
+        let place = "placement: {constraints: [node.hostname == lab-1]}";
+        let web =
+            format!("web: {{image: 'app:1', deploy: {{replicas: {replicas}, update_config: {{{pace}}}, {place}}}}}");
+        deployed(1, &web, "", async |lab| {
+            let before = lab.tasks("shop_web");
+            for error in errors {
+                lab.fail_starts(error, 1);
+            }
+            lab.write(&web.replace(":1", ":2"), "");
+            match (lab.up(UpOptions::default()).await, failure) {
+                (Ending::Succeeded, None) => {
+                    assert_eq!(lab.tasks("shop_web").difference(&before).count(), replicas);
+                    assert!(lab.has_noted("the update continues") && lab.planned().await.is_empty());
+                }
+                (Ending::Failed(error), Some(part)) if error.contains(part) => {}
+                other => panic!("{web}: {other:?}"),
+            }
+        });
+    }
 }
