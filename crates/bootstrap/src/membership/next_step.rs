@@ -229,10 +229,14 @@ fn next_role(members: &[Member], managers: usize) -> Option<MembershipStep> {
     }
     let surplus = members.iter().filter(staying).count() > wanted;
     let goes = |member: &Member| member.own && member.votes() && (member.leaves || surplus);
+    // Hoist may have no connection to the leader, as to a surplus host. It then needs another manager for its calls.
+    let answers = |member: &Member| member.stays() && member.reachable() && member.engine == EngineState::Manager;
+    let is_needed = |member: &Member| answers(member) && members.iter().filter(|other| answers(other)).count() == 1;
     // Demote unreachable managers first, then those that leave the cluster. Among equals, choose
     // the last.
     let able = members.iter().enumerate().rev().filter(|(_, member)| goes(member));
-    let (first, _) = able.min_by_key(|(_, member)| (member.leads(), member.reachable(), !member.leaves))?;
+    let (first, _) =
+        able.min_by_key(|(_, member)| (is_needed(member), member.leads(), member.reachable(), !member.leaves))?;
     let step = demote(members, first);
     match silent_manager(members) {
         // Demote the unreachable manager first. The majority then no longer depends on it.

@@ -302,6 +302,13 @@ fn leaving_manager_without_replacement_reduces_three_to_one() {
 }
 
 #[test]
+fn last_manager_is_one_that_hoist_reaches() {
+    let unreached = member(EngineState::Silent, Some(LEADER));
+    let (steps, _) = steps(vec![manager(), manager(), unreached], 1);
+    assert_eq!(steps, [MembershipStep::Demote(1), MembershipStep::Demote(2)]);
+}
+
+#[test]
 fn spare_worker_is_promoted_before_a_manager_leaves() {
     let (steps, _) = steps(vec![leaving(leader()), manager(), manager(), worker()], 3);
     assert_eq!(
