@@ -103,7 +103,7 @@ pub async fn on_copy(pool: &VirtualPool, project: &Project, operator: Operator) 
         services
             .iter()
             .any(|found| found.name == format!("shop_{}", own.subject))
-            && own.cause != "the service is stopped"
+            && !["the service is stopped", "upgrade cancelled"].contains(&own.cause.as_str())
     });
     let mut findings = doctor::diagnose(project, operator).await.unwrap().findings;
     findings.retain(|own| {
