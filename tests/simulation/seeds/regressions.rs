@@ -288,3 +288,10 @@ fn save_recognises_its_own_objects_after_a_lost_answer() {
 fn repeated_restore_drops_the_oldest_revision() {
     check(Scenario::Restore, fault_at("DELETE /configs/*", 1, Fault::Kill));
 }
+
+#[test]
+fn doctor_names_the_service_that_a_killed_move_has_stopped() {
+    let mut script = fault_at("POST /volumes/create", 0, Fault::Kill);
+    script.compares_verdicts = true;
+    check(Scenario::MoveVolume, script);
+}

@@ -44,6 +44,8 @@ pub struct Script {
     pub dead_host: Option<DeadHost>,
     /// The commands of other operators. They wait for the lock.
     pub rivals: Vec<(File, Command)>,
+    /// Whether to check [`Invariant::OneVerdict`], which is slow.
+    pub compares_verdicts: bool,
 }
 
 /// What the cluster knows about a dead host when the command starts.
@@ -143,7 +145,7 @@ async fn run_prepared(seed: u64, scenario: Scenario, prepared: &Prepared, script
     let watched = std::mem::take(&mut *watched.lock().unwrap());
     checks.after_repetition(&repeated, &watched);
     checks.revisions(&invocations, &outcomes, &watched);
-    if !prepared.file.is_on_one_engine() && script.is_none() {
+    if !prepared.file.is_on_one_engine() && script.as_ref().is_none_or(|script| script.compares_verdicts) {
         let (project, state) = (commands::project(prepared.file), state_directory());
         let found = verdicts::contradiction(&after_faults, &project, commands::operator(state.path())).await;
         checks.check(Invariant::OneVerdict, found);

@@ -80,14 +80,15 @@ fn of_services(examined: &Examination, state: &ClusterState) -> Vec<Finding> {
                 "it has extra replicas from a drain that is running or was interrupted",
                 "up",
             )
+        } else if has(labels::REPLICAS_MOVING) {
+            // The service is down either way, and a killed move leaves its lock.
+            let cause = match is_locked {
+                true => "a move of a volume that is running or was killed has stopped it",
+                false => "an interrupted move of a volume has left it stopped",
+            };
+            (Severity::Warning, cause, "up")
         } else if is_locked {
             continue;
-        } else if has(labels::REPLICAS_MOVING) {
-            (
-                Severity::Warning,
-                "an interrupted move of a volume has left it stopped",
-                "up",
-            )
         } else if has(labels::OFF_HOST) {
             (
                 Severity::Warning,
