@@ -73,6 +73,7 @@ async fn run_prepared(
         ),
     };
     pool.note(format_args!("seed {seed}: {scenario:?}, {faults:?}"));
+    let unchanged = machine_summary(&machines);
     pool.inject(faults);
     let mut checks = Vec::new();
 
@@ -99,6 +100,10 @@ async fn run_prepared(
     let rival_has_failed = of_rival.is_some_and(|ending| ending != Ending::Succeeded);
     if ending == Ending::Succeeded && were_healthy && !rival_has_failed {
         let (found, mut expected) = (machine_summary(&machines), prepared.after.clone());
+        let keeps_host = |warning: &String| warning.contains("is kept: its volumes cannot be listed");
+        if !pool.injected().is_empty() && warnings.iter().any(keeps_host) {
+            expected = unchanged;
+        }
         expected.retain(|title, _| title.starts_with("lab-"));
         checks.push((Invariant::TrueSuccess, observed::difference(&found, &expected)));
     }
