@@ -279,13 +279,15 @@ pub async fn run_command(
     let warnings = Arc::new(Mutex::new(Vec::new()));
     let heard = Arc::clone(&warnings);
     let (pool, name) = (machines.pool.clone(), user.to_owned());
+    // Its name depends on which folders other tests have, so it must stay out of the trace.
+    let folder = state.display().to_string();
     let operator = Operator {
         user: user.to_owned(),
         wait_for_lock: true,
         service_timeout: Duration::from_secs(120),
         events: Events::new(move |event| {
             if let Event::Note { message, .. } = &event {
-                pool.note(format_args!("{name} notes: {message}"));
+                pool.note(format_args!("{name} notes: {}", message.replace(&folder, "STATE")));
             }
             if let Event::Warning { message, hint } = event {
                 let warning = format!("{message}; {}", hint.unwrap_or_default());
