@@ -9,15 +9,16 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::aborted_start::{Resumption, is_aborted};
-use super::condition::{INTERVAL, is_alive, none_stopping};
-use super::failure_reason::{UNHEALTHY, replica_ended, why_it_ended, why_replica_failed};
+use super::condition::{INTERVAL, none_stopping};
+use super::failure_reason::{UNHEALTHY, replica_ended, why_replica_failed};
+use super::task_summary::{ended, summarize};
 use super::{blocked, swarm_update};
 use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
 use hoist_engine::ImageName;
 use hoist_engine::observation::{ObservedTask, TaskState};
-use hoist_plan::swarm::replicas::{Replicas, replica_of};
+use hoist_plan::swarm::replicas::replica_of;
 use hoist_plan::{Readiness, ServicePlan};
 
 /// How long all replicas of a service without a healthcheck must run before it counts as up, if
@@ -32,97 +33,6 @@ const FAILURES: usize = 3;
 const NO_HOST: Duration = Duration::from_secs(15);
 /// Time within which the cluster starts an update if it has replicas to replace.
 pub(super) const UPDATE_BEGINS: Duration = Duration::from_secs(5);
-
-/// The state of a service's tasks at one point in time.
-struct TaskSummary {
-    running: u64,
-    /// Tasks from before the change that still run or may still start.
-    old: usize,
-    /// The old tasks that run and are not about to stop.
-    kept: u64,
-    /// New tasks that have ended, except those of completed replicas.
-    ended: Vec<ObservedTask>,
-    /// A failed task that is not restarted.
-    given_up: Option<ObservedTask>,
-    /// The reason why the service is not up yet.
-    message: Option<String>,
-    no_host: Option<String>,
-    /// Replicas that exited with code 0 and are not restarted.
-    completed: u64,
-}
-
-fn summarize(
-    tasks: &[ObservedTask],
-    planned: &ServicePlan,
-    id: &str,
-    old: &BTreeSet<String>,
-    ended_before: &BTreeSet<String>,
-) -> TaskSummary {
-    let own: Vec<&ObservedTask> = tasks.iter().filter(|task| task.service_id == id).collect();
-    let new = || own.iter().filter(|task| !old.contains(&task.id));
-    let replicas = Replicas::of(&planned.spec, new().copied());
-    let fails = |task: &&&ObservedTask| matches!(task.state, TaskState::Failed | TaskState::Rejected);
-    let mut failed = replicas.given_up.iter().filter(fails);
-    let given_up = failed.find(|task| !ended_before.contains(&task.id));
-    let ended: Vec<ObservedTask> = new()
-        .filter(|task| !ended_before.contains(&task.id))
-        .filter(|task| match task.state {
-            TaskState::Failed | TaskState::Rejected => true,
-            // A task that exits with code 0 and is restarted again and again.
-            TaskState::Complete => replicas.completed == 0 && task.desired_state > TaskState::Running,
-            _ => false,
-        })
-        .map(|task| (*task).clone())
-        .collect();
-    let waiting = new().find(|task| task.desired_state == TaskState::Running && task.state < TaskState::Running);
-    let no_host = new()
-        .filter(|task| task.state == TaskState::Pending)
-        .find_map(|task| task.error.clone().filter(|error| error.contains("no suitable node")));
-    let message = ended
-        .iter()
-        .find(|task| !is_aborted(task))
-        .map(why_it_ended)
-        .or_else(|| no_host.as_deref().map(no_host_yet))
-        .or_else(|| (replicas.completed > 0).then(|| format!("{} completed", replicas.completed)))
-        .or_else(|| {
-            waiting.map(|task| match task.state {
-                TaskState::Preparing => "preparing its image".to_owned(),
-                TaskState::Starting => "starting".to_owned(),
-                TaskState::Pending => "finding a host".to_owned(),
-                _ => "starting".to_owned(),
-            })
-        });
-    TaskSummary {
-        running: new()
-            .filter(|task| task.state == TaskState::Running && task.desired_state == TaskState::Running)
-            .count() as u64,
-        old: own
-            .iter()
-            .filter(|task| old.contains(&task.id))
-            .filter(|task| is_alive(task) && !(planned.release.leaves_old && task.is_stopping()))
-            .count(),
-        kept: own
-            .iter()
-            .filter(|task| old.contains(&task.id))
-            .filter(|task| task.state == TaskState::Running && task.desired_state == TaskState::Running)
-            .count() as u64,
-        given_up: given_up.map(|task| (*task).clone()),
-        completed: replicas.completed,
-        ended,
-        message,
-        no_host,
-    }
-}
-
-/// Translates a scheduling error. During an update, a replica waits until its predecessor releases
-/// the port, which is no problem.
-fn no_host_yet(reason: &str) -> String {
-    if reason.contains("host-mode port already in use") {
-        "waiting for a host where its port is free".to_owned()
-    } else {
-        reason.to_owned()
-    }
-}
 
 /// Waits until all requested replicas are up and no task of `old` is left.
 pub(crate) async fn converge(
@@ -347,11 +257,6 @@ async fn check_blocked(
     }
 }
 
-fn ended(tasks: &[ObservedTask]) -> BTreeSet<String> {
-    let ended = tasks.iter().filter(|task| task.state > TaskState::Running);
-    ended.map(|task| task.id.clone()).collect()
-}
-
 /// Returns whether the host of a task confirms that it has an image.
 async fn host_has_image(context: &StepContext, task: &ObservedTask, image: &str) -> bool {
     let host = super::failure_log::host_of(context, task).await;
@@ -465,42 +370,5 @@ pub(super) async fn failure(context: &StepContext, planned: &ServicePlan, task: 
     match planned.must_be {
         Readiness::Completed => StepError::NotCompleted { service, reason, log },
         _ => StepError::ServiceFailed { service, reason, log },
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use hoist_engine::models::{ServiceSpec, ServiceSpecMode, ServiceSpecModeReplicated};
-
-    fn task(id: &str, state: TaskState, desired_state: TaskState) -> ObservedTask {
-        ObservedTask {
-            id: id.to_owned(),
-            service_id: "s".to_owned(),
-            node_id: Some("n".to_owned()),
-            slot: Some(1),
-            state,
-            desired_state,
-            ..ObservedTask::default()
-        }
-    }
-
-    #[test]
-    fn replicas_that_ended_before_are_no_failures() {
-        let mut spec = ServiceSpec::default();
-        let replicated = ServiceSpecModeReplicated { replicas: Some(1) };
-        spec.mode = Some(ServiceSpecMode {
-            replicated: Some(replicated),
-            ..ServiceSpecMode::default()
-        });
-        let planned = ServicePlan::from_previous_spec("page", spec);
-        // The engine restarted three times, and stopped the replica each time.
-        let stopped = ["a", "b", "c"].map(|id| task(id, TaskState::Complete, TaskState::Shutdown));
-        let mut tasks = stopped.to_vec();
-        let ended_before = ended(&tasks);
-        tasks.insert(0, task("d", TaskState::Starting, TaskState::Running));
-        let failures =
-            |before: &BTreeSet<String>| summarize(&tasks, &planned, "s", &BTreeSet::new(), before).ended.len();
-        assert_eq!((failures(&BTreeSet::new()), failures(&ended_before)), (3, 0));
     }
 }

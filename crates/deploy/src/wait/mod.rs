@@ -13,6 +13,7 @@ pub(crate) mod routers;
 pub(crate) mod routes;
 pub(crate) mod running;
 pub(crate) mod swarm_update;
+mod task_summary;
 
 // Former paths.
 pub use crate::polling;
