@@ -295,3 +295,10 @@ fn doctor_names_the_service_that_a_killed_move_has_stopped() {
     script.compares_verdicts = true;
     check(Scenario::MoveVolume, script);
 }
+
+#[test]
+fn election_hides_no_network_of_the_last_route() {
+    for (call, skip) in [("GET /networks", 8), ("DELETE /networks/*", 1)] {
+        check(Scenario::RemovedRoute, fault_at(call, skip, Fault::LeaderChange));
+    }
+}

@@ -68,9 +68,15 @@ enum RemovableResource<'a> {
 impl RemovableResource<'_> {
     async fn remove(self, engine: &Engine) -> Result<(), EngineError> {
         match self {
-            RemovableResource::Network { id } | RemovableResource::ClusterNetwork { id } => {
-                engine.remove_network(id).await
-            }
+            RemovableResource::Network { id } => engine.remove_network(id).await,
+            RemovableResource::ClusterNetwork { id } => match engine.remove_network(id).await {
+                // A manager without a leader says so too. The list of nodes waits for one.
+                Err(error) if error.is_not_found() => {
+                    engine.nodes().await?;
+                    engine.remove_network(id).await
+                }
+                other => other,
+            },
             RemovableResource::Volume { name } => engine.remove_volume(name, false).await,
         }
     }

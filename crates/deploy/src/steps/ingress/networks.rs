@@ -1,5 +1,7 @@
 //! Creates and removes the networks of the ingress.
 
+use std::collections::BTreeSet;
+
 use super::{old_routers, system_label};
 use crate::error::StepError;
 use crate::event::{Event, ResourceKind, ResourceProgress};
@@ -90,8 +92,14 @@ pub(super) async fn remove_unused(context: &StepContext, system: &System) -> Res
 
 /// Removes all networks, unless a service still uses them.
 pub(super) async fn remove_all(context: &StepContext) -> Result<(), StepError> {
-    for network in context.manager()?.networks(&[&system_label()]).await? {
-        if network.host.is_none() {
+    let manager = context.manager()?;
+    // Without a leader, a list lacks networks. The list of nodes waits for one, so an election spoils only one of two.
+    let mut listed = manager.networks(&[&system_label()]).await?;
+    manager.nodes().await?;
+    listed.extend(manager.networks(&[&system_label()]).await?);
+    let mut seen = BTreeSet::new();
+    for network in &listed {
+        if network.host.is_none() && seen.insert(&network.id) {
             remove_resource::network(context, None, &network.name, &network.id).await?;
         }
     }
