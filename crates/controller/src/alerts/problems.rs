@@ -1,6 +1,7 @@
 //! Judges the hosts, services, routes, jobs, DNS records and certificates of the pool.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use hoist_engine::acme::{Store, Wanted};
 use hoist_engine::data_records::DataRecord;
@@ -276,9 +277,29 @@ impl View {
         Finding::of_figures("route", &format!("{}/{}", route.project, route.name), &title, verdict)
     }
 
+    /// A machine that joins again with its data gets its new node into the record.
+    fn lost_data(&self, service: &ObservedService) -> Option<String> {
+        let name = service.labels.get(labels::SERVICE)?;
+        let container = service.spec.task_template.as_ref()?.container_spec.as_ref()?;
+        let sources = || container.mounts.iter().flatten().flat_map(|own| &own.source);
+        let mut mounted = self.records.iter().filter(|record| {
+            service.labels.contains_key(labels::PINNED_TO)
+                && service.labels.get(labels::PROJECT) == Some(&record.project)
+                && sources().any(|source| Path::new(source).starts_with(&record.name))
+        });
+        mounted.find_map(|DataRecord { key, holders, .. }| {
+            let mut own = holders.iter().filter(|(_, holder)| holder.services.contains(name));
+            let (host, _) = own.find(|(_, holder)| self.hosts().all(|node| node.id != holder.node))?;
+            Some(format!(
+                "lacks its data: `{key}` was on host `{host}`, which is gone or replaced"
+            ))
+        })
+    }
+
     fn of_service(&self, service: &ObservedService, now: i64) -> Finding {
         let (verdict, subject) = (health::judge(service, self.facts(now)), subject_of(service));
-        let problem = verdict.faults.first().map(|_| verdict.to_string());
+        let fault = verdict.faults.first().map(|_| verdict.to_string());
+        let problem = self.lost_data(service).or(fault);
         let crashed = verdict.crashed();
         let otherwise = if verdict.is_stopped {
             "was stopped"
@@ -292,7 +313,7 @@ impl View {
             finding.delay = 0;
         }
         // The message about the host, or the one about the deployment, covers it.
-        let mut lost = self.nodes.iter().filter(|node| !node.ready && node.active);
+        let mut lost = self.hosts().filter(|node| !node.ready && node.active);
         let is_changed = |(project, command): &(String, String)| {
             service.labels.get(labels::PROJECT) == Some(project) && command != jobs::VERIFY
         };

@@ -2,9 +2,11 @@
 
 use hoist::plan::UpOptions;
 use hoist_engine::acme::Attempts;
+use hoist_simulated_engine::{Fault, Faults, PlannedFault};
 
 use super::deployed;
 use crate::seeds::commands::Ending;
+use crate::seeds::hosts::data::session::Step;
 
 #[test]
 fn host_with_50_replicas_gives_one_message_each_way() {
@@ -119,4 +121,31 @@ fn crash_every_90_seconds_is_one_problem() {
             lab.assert_sent(&["service: problem: service `shop/a` keeps crashing"]);
         },
     );
+}
+
+#[test]
+fn replaced_host_hides_no_loss_of_data() {
+    // The killed command leaves the former node in the cluster.
+    for (replicas, is_killed) in [(1, true), (0, false)] {
+        deployed(1, "db: {<<: *all, volumes: ['data:/two']}", "", async |lab| {
+            let host = lab.session.host_of_db();
+            lab.session.succeed(&[Step::Scale(replicas), Step::Erase(host)]).await;
+            lab.world.pool.inject(Faults {
+                planned: Vec::from_iter(is_killed.then_some(PlannedFault {
+                    call: "POST /swarm/update",
+                    skip: 0,
+                    fault: Fault::Kill,
+                })),
+                ..Faults::default()
+            });
+            assert_eq!(lab.session.run(Step::HostsUp).await == Ending::Killed, is_killed);
+            lab.control(70).await;
+            lab.assert_sent(&[&format!(
+                "service: problem: service `shop/db` lacks its data: `data` was on host `{host}`"
+            )]);
+            lab.session.succeed(&[Step::StartEmpty]).await;
+            lab.control(70).await;
+            lab.assert_sent(&["service: resolved"]);
+        });
+    }
 }
