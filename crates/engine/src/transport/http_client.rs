@@ -16,7 +16,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt, Stream, TryFutureExt};
 use http::{HeaderValue, Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Either, Full, StreamBody};
-use hyper::body::{Frame, Incoming};
+use hyper::body::{Body as _, Frame, Incoming};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::{Connected, Connection, HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -49,6 +49,8 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 /// limit is longer than that of a [transfer](mod@crate::copy::transfer), whose error is more
 /// specific.
 const STREAM_LIMIT: Duration = Duration::from_secs(150);
+/// Bytes from which a whole body, such as an archive, gets that limit too. No config of a cluster is as large.
+const UPLOAD: u64 = 2 << 20;
 /// Lower than the idle limits of common firewalls and load balancers.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// Enough for one observation, which sends all its requests at the same time.
@@ -60,7 +62,7 @@ const LARGEST_BUFFER: usize = 64 * 1024;
 #[derive(Clone, Debug)]
 pub(super) struct HttpClient {
     client: Client<Dialer, Body>,
-    /// For requests with a streamed body.
+    /// For requests with a streamed or large body.
     streams: Client<Dialer, Body>,
     /// For the standard streams of a process, which may leave its input unread for any time.
     attachments: Client<Dialer, Body>,
@@ -134,8 +136,8 @@ impl HttpClient {
         let took = move || format!("{:.0?}", started.elapsed());
         let client = match request.body() {
             _ if request.headers().contains_key(http::header::UPGRADE) => self.attachments.clone(),
-            Either::Left(_) => self.client.clone(),
-            Either::Right(_) => self.streams.clone(),
+            Either::Left(whole) if whole.size_hint().lower() < UPLOAD => self.client.clone(),
+            _ => self.streams.clone(),
         };
         let (head, body) = request.into_parts();
         let copy = match &body {

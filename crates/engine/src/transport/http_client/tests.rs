@@ -8,9 +8,13 @@ const CHUNK: usize = 1 << 20;
 /// More data than the socket buffers of both ends can hold.
 const CHUNKS: usize = 64;
 
-/// Sends a streamed body to an engine that reads nothing for three seconds, and returns the
-/// result.
-async fn send_to_a_slow_reader(limit: Duration) -> Result<(), String> {
+fn streamed() -> Body {
+    let chunks = stream::iter((0..CHUNKS).map(|_| Ok(Frame::data(Bytes::from(vec![0; CHUNK])))));
+    Either::Right(StreamBody::new(Box::pin(chunks)))
+}
+
+/// Sends a body to an engine that reads nothing for three seconds, and returns the result.
+async fn send_to_a_slow_reader(body: Body, limit: Duration) -> Result<(), String> {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("its address");
     let reader = tokio::spawn(async move {
@@ -34,21 +38,20 @@ async fn send_to_a_slow_reader(limit: Duration) -> Result<(), String> {
     };
     let http_client =
         HttpClient::with_limits("lab-1", &endpoint, Duration::from_secs(1), limit).expect("a plain endpoint");
-    let chunks = stream::iter((0..CHUNKS).map(|_| Ok(Frame::data(Bytes::from(vec![0; CHUNK])))));
-    let body: Frames = Box::pin(chunks);
-    let request = Request::post("http://engine/images/load").body(Either::Right(StreamBody::new(body)));
+    let request = Request::post("http://engine/images/load").body(body);
     let answered = http_client.send(request.expect("a request")).await;
     reader.abort();
     answered.map(drop).map_err(|error| crate::error::cause_chain(&error))
 }
 
 #[tokio::test]
-async fn stream_survives_a_pause_of_the_engine() {
-    let (long_limit, short_limit) = tokio::join!(
-        send_to_a_slow_reader(Duration::from_secs(20)),
-        send_to_a_slow_reader(Duration::from_secs(1))
+async fn upload_survives_a_pause_of_the_engine() {
+    let (whole, long_limit, short_limit) = tokio::join!(
+        send_to_a_slow_reader(Either::Left(vec![0; CHUNK * CHUNKS].into()), Duration::from_secs(20)),
+        send_to_a_slow_reader(streamed(), Duration::from_secs(20)),
+        send_to_a_slow_reader(streamed(), Duration::from_secs(1))
     );
-    assert_eq!(long_limit, Ok(()));
+    assert_eq!((whole, long_limit), (Ok(()), Ok(())));
     // The kernel closes the connection. The limit for other requests would do the same to a
     // stream.
     assert!(short_limit.is_err());
