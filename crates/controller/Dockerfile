@@ -8,8 +8,8 @@ WORKDIR /source
 COPY . .
 # That file would make rustup download another toolchain.
 RUN rm rust-toolchain.toml \
-    && cargo build --locked --release --package hoist-controller --features program
+    && cargo build --locked --release --package hoist-controller --features program --example hoist-controller
 
 # The program has its own root certificates and time zones.
 FROM debian:bookworm-slim
-COPY --from=build /source/target/release/hoist-controller /usr/local/bin/
+COPY --from=build /source/target/release/examples/hoist-controller /usr/local/bin/
