@@ -27,7 +27,16 @@ pub fn is_of_platform(name: &str) -> bool {
 /// Returns the name that stands for these builds together. On each host, it names the build for the
 /// platform of this host. Another build results in another name, so Swarm replaces the replicas.
 pub fn of_builds(project: &str, image: &ImageName, ids: &[&str]) -> ImageName {
-    generate(project, image, &digest::of(&ids)[..16])
+    generate(project, image, &digits_of_builds(ids))
+}
+
+/// Returns whether a name is a result of [`of_builds`] for these ids.
+pub fn is_of_builds(name: &str, ids: &[&str]) -> bool {
+    is_own(name) && name.ends_with(&digits_of_builds(ids))
+}
+
+fn digits_of_builds(ids: &[&str]) -> String {
+    digest::of(&ids)[..16].to_owned()
 }
 
 /// Returns the name that records that Hoist has brought an image to a host under the name `image`.

@@ -31,6 +31,17 @@ pub(crate) async fn name_for_copy(
     Ok(alias.clone())
 }
 
+/// Gives an alias to the image of the operator's engine that it stands for. Returns whether there is one.
+pub(super) async fn add_to_source(builder: &Engine, alias: &ImageName) -> Result<bool, EngineError> {
+    for image in builder.all_images().await? {
+        if own_names::is_of_builds(alias.as_str(), &[&image.id]) {
+            builder.tag(&image.id, alias).await?;
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
 async fn has_other_store(source: &Engine, targets: impl IntoIterator<Item = &Engine>) -> Result<bool, EngineError> {
     let same = try_join_all(targets.into_iter().map(|target| has_same_store(source, target))).await?;
     Ok(same.contains(&false))

@@ -9,7 +9,7 @@ use crate::builders::{self, PlatformBuild, PlatformBuilds};
 use crate::error::StepError;
 use crate::event::{Event, ImageProgress};
 use crate::step_context::StepContext;
-use crate::steps::images;
+use crate::steps::images::{self, aliases, of_system};
 use hoist_engine::{Engine, EngineError, Engines, ImageName, transfer};
 use hoist_plan::resources::own_names;
 
@@ -25,11 +25,18 @@ pub(crate) async fn provide(
         && let Some(exact) = &builds.exact
     {
         Box::pin(send_builds(context, image, builds, exact, hosts)).await?;
-    } else if on_pool && is_only_on_hosts(context, image).await? {
-        if image.is_id()
-            && let Some(source) = host_with(&context.engines, image).await
-        {
-            return Box::pin(images::send(context, source, image, image.as_str(), hosts)).await;
+    } else if on_pool && is_named_by_hosts(context, image).await? {
+        match (host_with(&context.engines, image).await, &context.builder) {
+            (Some(source), _) if image.is_id() => {
+                return Box::pin(images::send(context, source, image, image.as_str(), hosts)).await;
+            }
+            (None, Some(here)) if aliases::add_to_source(here, image).await? => {
+                let targets = Vec::from_iter(hosts.iter().filter_map(|host| context.engine(host).ok().cloned()));
+                return Box::pin(of_system::copy(context, here, &targets, image))
+                    .await
+                    .map(drop);
+            }
+            _ => {}
         }
         let copying = Box::pin(copy_among_hosts(&context.engines, image, hosts));
         let copied = context.interrupt.run_until_cancelled(copying).await;
@@ -47,8 +54,8 @@ pub(crate) async fn provide(
     Ok(())
 }
 
-/// Returns whether an image of a revision can come only from a host that still has it.
-async fn is_only_on_hosts(context: &StepContext, image: &ImageName) -> Result<bool, EngineError> {
+/// Returns whether an image of a revision has an alias, or an id that this machine does not know.
+async fn is_named_by_hosts(context: &StepContext, image: &ImageName) -> Result<bool, EngineError> {
     Ok(match &context.builder {
         Some(here) if image.is_id() => here.image(image.as_str()).await?.is_none(),
         _ => image.is_id() || own_names::is_own(image.as_str()),

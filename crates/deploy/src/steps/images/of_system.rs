@@ -95,7 +95,7 @@ pub(crate) async fn send(context: &StepContext, image: &ImageName, service: &str
 }
 
 /// Returns the image's id on each target.
-async fn copy(
+pub(super) async fn copy(
     context: &StepContext,
     source: &Engine,
     targets: &[Engine],

@@ -251,6 +251,21 @@ fn host_with_the_other_store_joins_in_one_up() {
 }
 
 #[test]
+fn alias_that_no_host_has_comes_from_this_machine() {
+    with_engines([Docker::Containerd, Docker::Containerd, Docker::Old], async |lab| {
+        lab.write(1, WEB);
+        lab.up().await;
+        let first = (lab.image_of("shop_web"), lab.layers(DESK, "app"));
+        lab.build("app");
+        lab.up().await;
+        lab.send(HOSTS[0], "DELETE", &format!("/images/{}?force=1", first.0));
+        lab.run(async |project, operator| history::roll_back_to(project, operator, 1).await)
+            .await;
+        assert_eq!((lab.image_of("shop_web"), lab.layers_of_web(HOSTS[0])), first);
+    });
+}
+
+#[test]
 fn containers_return_to_an_image_that_no_registry_has() {
     with_engines([Docker::Containerd; 3], async |lab| {
         lab.session.machines.pool.with(State::reach_rate_limit);
