@@ -1,6 +1,6 @@
-//! Checks that commands which only show the state take no busy host for a silent one.
+//! Checks that commands take no busy host for a silent one.
 
-use hoist_engine::{Endpoint, Engine, Engines, observe_reachable};
+use hoist_engine::{Endpoint, Engine, Engines, observe, observe_reachable};
 use hoist_simulated_engine::{Snapshot, VirtualPool};
 
 use super::aged_pool::in_virtual_time;
@@ -34,4 +34,14 @@ fn host_may_answer_as_late_as_the_manager() {
         });
         assert!(silent.is_empty(), "seed {seed}: {silent:?}");
     }
+}
+
+#[test]
+fn change_waits_for_a_busy_host_whose_node_is_ready() {
+    let observed = in_virtual_time(async {
+        let client = VirtualPool::new(&Snapshot::of_new_cluster(&HOSTS), 0, 5500..=5500).client("ann");
+        let observing = async { observe(&engines(), "shop", &[], None).await };
+        client.run(observing).await.unwrap()
+    });
+    assert_eq!(Vec::from_iter(observed.unwrap().images.keys()), HOSTS);
 }

@@ -3,6 +3,7 @@
 //! A host that does not answer is excluded only if its cluster reports it as down.
 
 use std::collections::BTreeMap;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -29,8 +30,8 @@ use crate::wait::gather;
 
 /// Time limit for a host of a cluster. After it, the host counts as unreachable.
 pub(super) const ANSWER_LIMIT: Duration = Duration::from_secs(10);
-/// Time limit for an engine that no other engine can answer for. The engine of a busy machine may
-/// be slow for a while.
+/// Time limit for an engine that no other engine can answer for, as that of a ready node before a
+/// change. The engine of a busy machine may be slow for a while.
 const LONE_ANSWER_LIMIT: Duration = Duration::from_secs(30);
 /// Time limit for a manager. It allows for the election of a new leader.
 const MANAGER_LIMIT: Duration = Duration::from_secs(60);
@@ -115,11 +116,21 @@ async fn query_engines(
     };
     let with_keepers = wait == WaitMode::Thorough && engines.manager.is_some();
     let cluster_is_read = &Notify::new();
-    let asked = (engines.hosts.values()).map(|engine| {
-        let answer = observe_host(engine, label, images, wait, with_keepers);
+    let needed = &OnceLock::<Vec<String>>::new();
+    let asked = (engines.hosts.iter()).map(|(name, engine)| {
+        let late = join(tokio::time::sleep(host_limit), cluster_is_read.notified());
+        let is_needed = late.map(move |_| needed.get().is_some_and(|hosts| hosts.contains(name)));
+        let answer = async move {
+            let asking = Box::pin(observe_host(engine, label, images, wait, with_keepers));
+            tokio::select! {
+                biased;
+                answer = within(LONE_ANSWER_LIMIT, engine, asking) => answer,
+                false = is_needed => Err(engine.silent(host_limit)),
+            }
+        };
         // The manager's host also serves all calls for the cluster. So `GRACE` starts only after
         // these, however early another host has answered.
-        join(within(host_limit, engine, answer), cluster_is_read.notified()).map(|(answer, ())| answer)
+        join(answer, cluster_is_read.notified()).map(|(answer, ())| answer)
     });
     // `notify_waiters` wakes only the futures that exist.
     let asked = Vec::from_iter(asked);
@@ -133,6 +144,10 @@ async fn query_engines(
                     .map(Some),
                 None => Ok(None),
             };
+            if let (Ok(Some(found)), WaitMode::Thorough) = (&cluster, wait) {
+                let ready = found.cluster.nodes.iter().filter(|node| node.ready);
+                needed.get_or_init(|| ready.map(|node| node.host_name().to_owned()).collect());
+            }
             cluster_is_read.notify_waiters();
             cluster
         },
