@@ -3,6 +3,7 @@
 //!
 //! The tests check results on the machines over SSH, not with Hoist.
 
+use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
@@ -102,7 +103,8 @@ impl Machine {
             .unwrap_or_else(|reason| panic!("{}: {command}: {reason}", self.name))
     }
 
-    pub fn try_root(&self, command: &str) -> Result<String, String> {
+    /// Returns the arguments with which `ssh` runs a command as root.
+    fn arguments(&self, command: &str) -> Vec<OsString> {
         let quoted = format!("'{}'", command.replace('\'', r"'\''"));
         let login = SshLogin {
             address: &self.address,
@@ -110,8 +112,20 @@ impl Machine {
             key: &self.folder.join("key"),
             known_hosts: Some(&self.folder.join("known_hosts")),
         };
-        let mut ssh = isolated(Command::new("ssh"));
-        let result = run(ssh.args(login.arguments(&format!("sudo sh -c {quoted}"))));
+        login.arguments(&format!("sudo sh -c {quoted}"))
+    }
+
+    /// Adds a package source with the engine of `HOSTS_DOCKER`, if that is set.
+    pub fn offer_chosen_engine(&self) {
+        let pipe = r#"[ -z "${HOSTS_DOCKER-}" ] || "$0" "$HOSTS_DOCKER" | ssh "$@""#;
+        let mut bash = Command::new("bash");
+        bash.args(["-o", "pipefail", "-c", pipe])
+            .arg(script("../../setup/docker-package"));
+        run(bash.args(self.arguments("tar -xC /"))).succeeds();
+    }
+
+    pub fn try_root(&self, command: &str) -> Result<String, String> {
+        let result = run(isolated(Command::new("ssh")).args(self.arguments(command)));
         if result.code == Some(0) {
             Ok(result.stdout.trim().to_owned())
         } else {
@@ -125,6 +139,12 @@ impl Machine {
             "docker ps --quiet --filter label=com.docker.swarm.service.name={service}"
         ));
         ids.lines().map(str::to_owned).collect()
+    }
+
+    /// Sets the bridge's end of the machine's cable `up` or `down`.
+    pub fn set_link(&self, state: &str) {
+        let mut link = Command::new(script("link"));
+        run(link.args([self.name.trim_start_matches("vm-"), state])).succeeds();
     }
 
     /// Reboots the machine and waits until it answers SSH again. Returns the elapsed time.

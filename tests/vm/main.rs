@@ -5,12 +5,18 @@
 //! The test is slow, so only `make test-vm` runs it.
 #![expect(clippy::print_stdout, reason = "the test prints the times that it takes")]
 
+#[expect(dead_code, reason = "`tests/pool/https` uses the rest")]
+#[path = "../pool/https/ca.rs"]
+mod ca;
 mod engine_change;
 #[expect(dead_code, reason = "`tests/pool/cluster` uses the rest")]
 #[path = "../pool/cluster/load.rs"]
 mod load;
 mod machines;
 mod mixed_pool;
+mod production;
+#[path = "../pool/unattended/sftp.rs"]
+mod sftp;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
