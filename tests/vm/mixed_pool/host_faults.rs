@@ -98,7 +98,10 @@ pub fn full_disk_is_named_and_stops_an_update(pool: &Pool) {
         let findings = pool.findings();
         let refused = up();
         finding(&findings, "disk", &machine.name, "is full: 0 of");
-        refused.fails(30, &["cannot be copied to vm-2", "no space left"]);
+        refused.fails(30, &["cannot be copied to vm-2"]);
+        // The ingress of that host can fail for the same reason, with an error of its own.
+        let of_image = refused.stderr.lines().find(|line| line.starts_with("error: the image"));
+        assert_eq!(of_image.unwrap().matches("no space left").count(), 1, "{refused}");
         assert_eq!(image(), before);
         // Healthchecks cannot start on the full machine, so only the other one must answer.
         page(other, ROUTED).unwrap();
