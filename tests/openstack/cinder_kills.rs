@@ -18,7 +18,7 @@ x-hosts:
   two: {openstack: {}}
 services:
   db:
-    image: hoist-test-postgres
+    image: hoist-test-root-postgres
     command:
       - sh
       - -c
@@ -30,7 +30,7 @@ services:
     volumes: ['data:/data']
     deploy: {placement: {constraints: [node.role == worker]}}
   writer:
-    image: hoist-test-postgres
+    image: hoist-test-root-postgres
     init: true
     stop_signal: SIGKILL
     command:
@@ -88,7 +88,7 @@ fn postgres_keeps_its_rows_wherever_its_volume_goes() {
         "build",
         "--quiet",
         "--tag",
-        "hoist-test-postgres",
+        "hoist-test-root-postgres",
         repository("tests/openstack/images/postgres").to_str().unwrap(),
     ]);
     let lab = Lab::with(COMPOSE);
