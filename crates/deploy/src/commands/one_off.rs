@@ -104,7 +104,7 @@ impl OneOffContainer {
 
     async fn start(&self) -> Result<(), StepError> {
         self.context.check_interrupt()?;
-        networks::start_container(&self.context, &self.engine, self.id()).await?;
+        networks::start_container(&self.context.engines, &self.engine, self.id()).await?;
         if self.has_hooks {
             hooks::post_start_one_off(&self.context, &self.engine, &self.service, self.id()).await?;
         }

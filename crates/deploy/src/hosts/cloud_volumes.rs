@@ -118,7 +118,7 @@ impl<'a> PoolVolumes<'a> {
                     change.shown().why.in_full()
                 ));
             }
-            Box::pin(self.start_again(stopped)).await.and(outcome)
+            Box::pin(stopped.start_again(self.engines)).await.and(outcome)
         };
         self.operator.unless_interrupted("the Cinder volumes", work).await?
     }

@@ -380,7 +380,7 @@ async fn start_and_wait(
     if was_stopped {
         report_progress(ContainerProgress::Starting);
     }
-    networks::start_container(context, engine, id)
+    networks::start_container(&context.engines, engine, id)
         .await
         .inspect_err(|_| report_progress(ContainerProgress::Error))
         .map_err(|error| start_failure(context, engine, service, error))?;

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::error::StepError;
 use crate::step_context::StepContext;
-use hoist_engine::{Engine, EngineError, RetryPolicy, labels, retry};
+use hoist_engine::{Engine, EngineError, Engines, RetryPolicy, labels, retry};
 use hoist_plan::NetworkPlan;
 
 /// Interval between two queries.
@@ -88,17 +88,20 @@ async fn wait_until_allocated(context: &StepContext, name: &str, id: &str) -> Re
 
 /// Starts a container. Tries again if its host removes the copy of a network at the same time, as
 /// after the removal of the container that it replaces.
-pub(crate) async fn start_container(context: &StepContext, engine: &Engine, id: &str) -> Result<(), EngineError> {
-    let in_cluster = context.engines.manager.is_some();
-    if let Some(manager) = &context.engines.manager {
+pub(crate) async fn start_container(engines: &Engines, engine: &Engine, id: &str) -> Result<(), EngineError> {
+    let in_cluster = engines.manager.is_some();
+    if let Some(manager) = &engines.manager {
         wait_for_unused_copies(manager, engine, id).await?;
     }
-    let lacks_network = |error: &EngineError| {
-        let is_gone = message_contains(error, "network ") && message_contains(error, " not found");
-        // The engine may report this instead, after 20 seconds.
-        in_cluster && (is_gone || message_contains(error, "attaching to network failed"))
-    };
-    retry(COPY_REMOVED, lacks_network, || engine.start_container(id)).await
+    let is_transient = |error: &EngineError| in_cluster && lacks_network(error);
+    retry(COPY_REMOVED, is_transient, || engine.start_container(id)).await
+}
+
+/// Whether a container has failed to start because its host lacks one of its networks.
+pub(crate) fn lacks_network(error: &EngineError) -> bool {
+    let is_gone = message_contains(error, "network ") && message_contains(error, " not found");
+    // The engine may report this instead, after 20 seconds.
+    is_gone || message_contains(error, "attaching to network failed")
 }
 
 /// Waits until the host has removed its unused copies of a container's networks. If the container

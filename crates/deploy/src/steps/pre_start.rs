@@ -115,7 +115,7 @@ async fn as_container(context: &StepContext, planned: &ContainerPlan, running: &
             ))),
         })
     };
-    let failure = match networks::start_container(context, engine, &id).await {
+    let failure = match networks::start_container(&context.engines, engine, &id).await {
         Ok(()) => context.wait_for(&planned.service, ended).await?,
         Err(EngineError::Call { message, .. }) => Some((failure_log::start_failure(&message).to_owned(), Vec::new())),
         Err(error) => return Err(error.into()),

@@ -4,10 +4,11 @@ use super::PoolVolumes;
 use crate::error::DeployError;
 use crate::steps::bind_copies::copied_files;
 use crate::steps::images::from_hosts;
+use crate::steps::networks;
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{ObservedContainer, ObservedService, TaskState};
 use hoist_engine::transfer::transfer;
-use hoist_engine::{Engine, EngineError, labels, models};
+use hoist_engine::{Engine, EngineError, Engines, labels, models};
 use hoist_plan::data;
 use hoist_plan::operations::cloud_volumes::{VolumeChange, constraints, named_in};
 use hoist_plan::resources::{images, project_files};
@@ -129,9 +130,11 @@ impl PoolVolumes<'_> {
         }
         Ok(())
     }
+}
 
-    pub(super) async fn start_again(&self, stopped: NotRestarting) -> Result<(), DeployError> {
-        let Some(manager) = &self.engines.manager else {
+impl NotRestarting {
+    pub(super) async fn start_again(self, engines: &Engines) -> Result<(), DeployError> {
+        let Some(manager) = &engines.manager else {
             return Ok(());
         };
         let with_new_replicas = |found: &ObservedService| {
@@ -139,12 +142,44 @@ impl PoolVolumes<'_> {
             *spec.task_template.as_mut()?.force_update.get_or_insert(0) += 1;
             Some(spec)
         };
-        for id in &stopped.services {
+        for id in &self.services {
             manager.modify_service(id, with_new_replicas).await?;
         }
-        for (engine, id) in &stopped.containers {
-            engine.start_container(id).await?;
+        for (engine, id) in &self.containers {
+            networks::start_container(engines, engine, id).await?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hoist_simulated_engine::{Refusal, Simulation};
+    use serde_json::json;
+
+    #[tokio::test]
+    async fn container_starts_again_during_network_removal() {
+        let simulation = Simulation::cluster(&["lab-1"]).await;
+        simulation.change(|state| {
+            let container = json!({"Image": "busybox", "Cmd": ["httpd", "-f"]});
+            for (path, body) in [
+                ("/images/create?fromImage=busybox", json!(null)),
+                ("/containers/create?name=db", container),
+            ] {
+                state.send("lab-1", "POST", path, &body).unwrap();
+            }
+            let message = "failed to set up container networking: network pbx638 not found".to_owned();
+            let refusal = Err(Refusal { status: 404, message });
+            state.answer_instead("lab-1", "POST /containers/*/start", 1, refusal);
+        });
+        let engines = simulation.engines();
+        let engine = &engines.hosts["lab-1"];
+        let stopped = NotRestarting {
+            services: Vec::new(),
+            containers: vec![(engine.clone(), "db".to_owned())],
+        };
+        stopped.start_again(&engines).await.unwrap();
+        assert!(engine.containers(&[]).await.unwrap()[0].is_running());
     }
 }

@@ -7,6 +7,7 @@ use super::{ANSWER_LIMIT, INTERVAL};
 use crate::error::HostFailureCause;
 use crate::operator::Operator;
 use crate::pool::Pool;
+use crate::steps::networks::lacks_network;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{EngineError, Progress, labels};
@@ -40,12 +41,7 @@ pub(super) async fn bring_back(
         let Some(engine) = pool.engines.hosts.get(&found.host) else {
             continue;
         };
-        let runs = || async {
-            Ok::<_, EngineError>(match engine.start_container(&found.id).await {
-                Err(error) if !error.is_not_found() => Progress::Pending(cause_chain(&error)),
-                _ => Progress::Ready(()),
-            })
-        };
+        let runs = || async { Ok::<_, EngineError>(progress_of(engine.start_container(&found.id).await)) };
         let wait = operator.wait_for(
             "a container to start again",
             LIMIT.min(operator.service_timeout),
@@ -62,4 +58,31 @@ pub(super) async fn bring_back(
             })?;
     }
     Ok(())
+}
+
+/// A removed container needs no start. The engine also answers "not found" for a missing network.
+fn progress_of(start: Result<(), EngineError>) -> Progress<()> {
+    match start {
+        Err(error) if !error.is_not_found() || lacks_network(&error) => Progress::Pending(cause_chain(&error)),
+        _ => Progress::Ready(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hoist_simulated_engine::{Refusal, Simulation};
+
+    #[tokio::test]
+    async fn missing_network_is_not_taken_for_a_removed_container() {
+        let simulation = Simulation::cluster(&["lab-1"]).await;
+        let engine = &simulation.engines().hosts["lab-1"];
+        let is_ready = async || matches!(progress_of(engine.start_container("db").await), Progress::Ready(()));
+        assert!(is_ready().await);
+
+        let message = "failed to set up container networking: network pbx638 not found".to_owned();
+        let refusal = Err(Refusal { status: 404, message });
+        simulation.change(|state| state.answer_instead("lab-1", "POST /containers/*/start", 1, refusal));
+        assert!(!is_ready().await);
+    }
 }
