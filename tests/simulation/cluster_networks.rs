@@ -67,3 +67,23 @@ async fn auxiliary_addresses_do_not_recreate_an_overlay_network() {
     up(&simulation, SHOP).await.unwrap();
     assert!(plan(&simulation, &reserving).await.is_empty());
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn endpoint_is_reset_after_a_failed_first_start() {
+    let simulation = Simulation::cluster(&["lab-1"]).await;
+    let message = "failed to set up container networking: network qi5mzu not found".to_owned();
+    let refusal = Err(Refusal { status: 404, message });
+    simulation.change(|state| state.answer_instead("lab-1", "POST /containers/*/start", 1, refusal));
+    let fixed = SHOP.replace("web,", "web, networks: {default: {ipv4_address: 10.9.0.7}},");
+    up(&simulation, &fixed).await.unwrap();
+
+    let calls = simulation.take_calls();
+    let actions = calls.iter().filter_map(|call| call.rsplit('/').next());
+    let actions = Vec::from_iter(actions.filter(|own| ["start", "connect", "disconnect"].contains(own)));
+    assert_eq!(actions, ["start", "connect", "start"]);
+    let engine = &simulation.engines().hosts["lab-1"];
+    let container = json!(engine.inspect_container("shop-web-1").await.unwrap());
+    let endpoint = &container["NetworkSettings"]["Networks"]["shop_default"];
+    assert_eq!(endpoint["IPAddress"], "10.9.0.7");
+    assert!(endpoint["Aliases"].as_array().unwrap().contains(&json!("web")));
+}

@@ -3,6 +3,7 @@
 //! Each host has its own copy of a cluster network while it has containers in it. The host removes
 //! this copy in the background, some time after the last of them.
 
+use std::collections::HashMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -10,7 +11,7 @@ use tokio::time::Instant;
 
 use crate::error::StepError;
 use crate::step_context::StepContext;
-use hoist_engine::{Engine, EngineError, Engines, RetryPolicy, labels, retry};
+use hoist_engine::{Engine, EngineError, Engines, RetryPolicy, labels, models, retry};
 use hoist_plan::NetworkPlan;
 
 /// Interval between two queries.
@@ -30,6 +31,9 @@ const COPY_REMOVED: RetryPolicy = RetryPolicy {
     attempts: 6,
     limit: Duration::from_secs(90),
 };
+
+/// The settings of a container for each of its networks, by name.
+type Endpoints = HashMap<String, models::EndpointSettings>;
 
 /// Creates a network and waits until containers can use it.
 pub(crate) async fn create(context: &StepContext, network: &NetworkPlan) -> Result<(), StepError> {
@@ -89,12 +93,34 @@ async fn wait_until_allocated(context: &StepContext, name: &str, id: &str) -> Re
 /// Starts a container. Tries again if its host removes the copy of a network at the same time, as
 /// after the removal of the container that it replaces.
 pub(crate) async fn start_container(engines: &Engines, engine: &Engine, id: &str) -> Result<(), EngineError> {
-    let in_cluster = engines.manager.is_some();
-    if let Some(manager) = &engines.manager {
-        wait_for_unused_copies(manager, engine, id).await?;
+    let Some(manager) = &engines.manager else {
+        return engine.start_container(id).await;
+    };
+    let settings = engine.inspect_container(id).await?.network_settings;
+    let endpoints = settings.and_then(|settings| settings.networks).unwrap_or_default();
+    wait_for_unused_copies(manager, engine, &endpoints).await;
+    let start = || async {
+        let outcome = engine.start_container(id).await;
+        if outcome.as_ref().is_err_and(lacks_network) {
+            reset_new_endpoints(engine, id, &endpoints).await?;
+        }
+        outcome
+    };
+    retry(COPY_REMOVED, lacks_network, start).await
+}
+
+/// Undoes what a failed first start has stored in the endpoints: the network's id and an address.
+///
+/// The engine knows the attachment of that start by the network's name. With the id, it would never
+/// release it, and each later start would wait in vain for its address. Connecting a stopped
+/// container replaces the settings of its endpoint.
+async fn reset_new_endpoints(engine: &Engine, container: &str, before: &Endpoints) -> Result<(), EngineError> {
+    for (network, endpoint) in before {
+        if endpoint.network_id.as_deref().is_none_or(str::is_empty) {
+            engine.connect_network(network, container, endpoint.clone()).await?;
+        }
     }
-    let is_transient = |error: &EngineError| in_cluster && lacks_network(error);
-    retry(COPY_REMOVED, is_transient, || engine.start_container(id)).await
+    Ok(())
 }
 
 /// Whether a container has failed to start because its host lacks one of its networks.
@@ -104,21 +130,15 @@ pub(crate) fn lacks_network(error: &EngineError) -> bool {
     is_gone || message_contains(error, "attaching to network failed")
 }
 
-/// Waits until the host has removed its unused copies of a container's networks. If the container
-/// starts during the removal, the cluster can keep its attachment, and with it the network, forever.
-async fn wait_for_unused_copies(manager: &Engine, engine: &Engine, container: &str) -> Result<(), EngineError> {
-    let settings = engine.inspect_container(container).await?.network_settings;
+/// Waits until the host has removed its unused copies of a container's networks, because a start
+/// during the removal fails.
+async fn wait_for_unused_copies(manager: &Engine, engine: &Engine, endpoints: &Endpoints) {
     let started = Instant::now();
-    for network in settings
-        .and_then(|settings| settings.networks)
-        .unwrap_or_default()
-        .keys()
-    {
+    for network in endpoints.keys() {
         while started.elapsed() < UNUSED_COPY && awaits_removal(manager, engine, network).await.unwrap_or(false) {
             tokio::time::sleep(PAUSE).await;
         }
     }
-    Ok(())
 }
 
 /// Whether the host is about to remove its copy of a network, or the one that a start would make.
