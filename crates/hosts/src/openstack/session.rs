@@ -308,8 +308,19 @@ impl CloudSession {
     pub async fn list(&self, request: &CloudRequest, key: &str) -> Result<Vec<Value>, CloudError> {
         let mut all = Vec::new();
         let mut page = request.clone();
+        let mut tries = 1;
         loop {
-            let mut answer = self.call(&page).await?;
+            let mut answer = match self.call(&page).await {
+                // A page starts after the last item of the previous one. If that item was deleted
+                // meanwhile, the cloud refuses the page, and the list must start again.
+                Err(error) if !all.is_empty() && tries < TRIES && matches!(error.status(), Some(400 | 404)) => {
+                    tries += 1;
+                    all.clear();
+                    page = request.clone();
+                    continue;
+                }
+                outcome => outcome?,
+            };
             let Some(Value::Array(items)) = answer.get_mut(key).map(Value::take) else {
                 return Err(CloudError::Answer {
                     action: request.action.clone(),

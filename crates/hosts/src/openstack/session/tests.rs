@@ -273,16 +273,40 @@ async fn delete_retries_conflicts_and_accepts_missing_resources() {
     cloud.session().await.remove(&delete).await.unwrap();
 }
 
+fn page(id: &str, more: bool) -> ScriptedResponse {
+    let links = if more {
+        json!([{"rel": "next", "href": "x"}])
+    } else {
+        json!([])
+    };
+    ScriptedResponse::Json(200, json!({"networks": [{"id": id}], "networks_links": links}))
+}
+
+#[tokio::test]
+async fn list_starts_again_if_its_marker_was_deleted() {
+    for status in [400, 404] {
+        let gone = ScriptedResponse::Json(status, json!({"message": "Marker None could not be found"}));
+        let cloud = Cloud::start([page("1", true), gone, page("2", true), page("3", false)]).await;
+        let list = cloud.session().await.list(&get(), "networks").await.unwrap();
+        assert_eq!(list, [json!({"id": "2"}), json!({"id": "3"})]);
+        assert_eq!(cloud.calls()[2], "GET /network/v2.0/networks");
+    }
+}
+
+#[tokio::test]
+async fn list_fails_if_a_page_is_always_refused() {
+    let refusal = || ScriptedResponse::Json(400, json!({}));
+    let later = Vec::from_iter((0..TRIES).flat_map(|_| [page("1", true), refusal()]));
+    for answers in [vec![refusal()], later] {
+        let count = answers.len();
+        let cloud = Cloud::start(answers).await;
+        let error = cloud.session().await.list(&get(), "networks").await.unwrap_err();
+        assert_eq!((error.status(), cloud.calls().len()), (Some(400), count));
+    }
+}
+
 #[tokio::test]
 async fn all_pages_of_a_list_are_read() {
-    let page = |id: &str, more: bool| {
-        let links = if more {
-            json!([{"rel": "next", "href": "x"}])
-        } else {
-            json!([])
-        };
-        ScriptedResponse::Json(200, json!({"networks": [{"id": id}], "networks_links": links}))
-    };
     let cloud = Cloud::start([page("1", true), page("2", false)]).await;
     assert_eq!(cloud.session().await.list(&get(), "networks").await.unwrap().len(), 2);
     assert_eq!(cloud.calls()[1], "GET /network/v2.0/networks?marker=1");
