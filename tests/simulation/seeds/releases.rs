@@ -188,3 +188,62 @@ fn successor_waits_for_the_port_of_a_replica_that_stops_slowly() {
         }
     });
 }
+
+fn slow_to_stop(name: &str, version: u32, replicas: u32, grace: &str) -> File {
+    let rest = format!("command: [sleep, '36000'], stop_grace_period: {grace}, scale: {replicas}");
+    let service = format!("{{image: 'nginx:1.{version}', volumes: ['data:/data'], {rest}}}");
+    File::Services(format!("services: {{{name}: {service}}}\nvolumes: {{data: {{}}}}").leak())
+}
+
+/// Scales from two replicas to one, and runs a command. Returns how many of the two run when it changes the service.
+async fn left_at_next_change(pool: &VirtualPool, state: &Path, grace: &str, file: File, command: Command) -> usize {
+    let running = || {
+        let all = pool.with(|state| observed::containers(state, "shop")).into_iter();
+        all.filter(|found| found.is_running)
+    };
+    run_all_in(pool, state, &[(slow_to_stop("web", 1, 2, grace), Command::Up)]).await;
+    let old = Vec::from_iter(running());
+    let scaled = run(pool, state, slow_to_stop("web", 1, 1, grace), Command::Up).await;
+    assert_eq!((scaled, running().count()), (Ending::Succeeded, 2));
+    let command = match command {
+        Command::MoveVolume(host) if host == old[0].host => Command::MoveVolume("lab-2"),
+        other => other,
+    };
+    let spec = || pool.with(|state| observed::of_cluster(state, "/services/shop_web").unwrap()["Spec"].take());
+    let before = spec();
+    let watching = tokio::time::timeout(Duration::from_secs(600), async {
+        while spec() == before {
+            sleep(Duration::from_millis(50)).await;
+        }
+        running()
+            .filter(|found| old.iter().any(|own| own.id == found.id))
+            .count()
+    });
+    let (ending, left) = tokio::join!(run(pool, state, file, command), watching);
+    assert_eq!(ending, Ending::Succeeded, "{command:?}");
+    left.unwrap()
+}
+
+#[test]
+fn change_waits_for_the_replicas_that_scaling_has_removed() {
+    let mut left = Vec::new();
+    for (name, version, replicas, command) in [
+        ("web", 1, 2, Command::Up),
+        ("web", 2, 1, Command::Up),
+        ("web", 1, 1, Command::Stop),
+        ("web", 1, 1, Command::MoveVolume("lab-1")),
+        ("next", 2, 1, Command::Upgrade),
+    ] {
+        let file = slow_to_stop(name, version, replicas, "40s");
+        without_shop(async |pool, state| left.push(left_at_next_change(pool, state, "40s", file, command).await));
+    }
+    assert_eq!(left, [1; 5]);
+}
+
+#[test]
+fn removed_replica_that_never_stops_blocks_no_change() {
+    without_shop(async |pool, state| {
+        let file = slow_to_stop("web", 1, 2, "5h");
+        assert_eq!(left_at_next_change(pool, state, "5h", file, Command::Up).await, 2);
+    });
+}

@@ -28,7 +28,7 @@ use crate::pipeline::{self, Command, Planned, Planner};
 use crate::session::Session;
 use crate::steps::container_files;
 use crate::steps::{hooks, remove_resource};
-use crate::wait::condition::at_most;
+use crate::wait::condition::{at_most, is_surplus, no_surplus};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use hoist_compose::Project;
 use hoist_engine::error::unless_missing;
@@ -282,6 +282,10 @@ impl RunningMove<'_> {
         let manager = self.context.manager()?;
         for service in self.services(observed).rev() {
             let name = service.labels.get(labels::SERVICE).unwrap_or(&service.name);
+            if observed.tasks.iter().any(is_surplus) {
+                let stopped = self.context.wait_for_tasks(name, no_surplus(&service.id)).await;
+                stopped.map_err(|error| self.failure(name, error))?;
+            }
             if has_ended(service, observed) || service.spec.mode.as_ref().is_some_and(|mode| mode.replicated.is_none())
             {
                 continue;

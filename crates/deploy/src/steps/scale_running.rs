@@ -4,7 +4,7 @@ use super::{containers, services};
 use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
-use crate::wait::condition::at_most;
+use crate::wait::condition::{at_most, is_surplus, no_surplus};
 use hoist_engine::observation::{ObservedContainer, ObservedService};
 use hoist_engine::{Observation, labels};
 use hoist_plan::{ServicePlan, replacement};
@@ -23,6 +23,9 @@ pub(crate) async fn down(
     let own = |found: Option<&String>| found.is_some_and(|found| found == service);
     context.report_progress(service, ServiceProgress::Updating);
     if let Some(found) = observed.service(service) {
+        if observed.tasks.iter().any(is_surplus) {
+            context.wait_for_tasks(service, no_surplus(&found.id)).await?;
+        }
         let scaled = |current: &ObservedService| {
             current.replicas?;
             Some(replacement::scaled_down(&current.spec, replicas, still_replaces))

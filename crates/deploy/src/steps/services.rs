@@ -13,11 +13,11 @@ use super::{object_ids, previous_version, release};
 use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
-use crate::wait::condition::{at_most, is_alive};
+use crate::wait::condition::{at_most, is_alive, is_surplus, no_surplus};
 use crate::wait::converge::{converge, converge_new};
 use crate::wait::swarm_update;
 use hoist_engine::error::unless_missing;
-use hoist_engine::observation::{ObservedService, TaskState};
+use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
 use hoist_engine::services::{ServiceChange, covers};
 use hoist_engine::{Engine, Progress, labels, models};
 use hoist_plan::ServicePlan;
@@ -78,11 +78,18 @@ pub(crate) fn update<'a>(
         Box::pin(release::add_quick_checks(context, planned, &mut spec)).await?;
         object_ids::fill_in(manager, &planned.service, &mut spec).await?;
         let credentials = context.credentials.for_service(&spec).await;
-        let before = match manager.tasks_of(&[id]).await {
-            // An earlier step removed the service, or someone else did. It is created again.
-            Err(error) if error.is_not_found() => Vec::new(),
-            tasks => tasks?,
+        let tasks = || async {
+            match manager.tasks_of(&[id]).await {
+                // An earlier step removed the service, or someone else did. It is created again.
+                Err(error) if error.is_not_found() => Ok(Vec::new()),
+                tasks => tasks,
+            }
         };
+        let mut before = tasks().await?;
+        if before.iter().any(is_surplus) {
+            Box::pin(wait_for_surplus(context, &planned.service, id)).await?;
+            before = tasks().await?;
+        }
         if !planned.force
             && before
                 .iter()
@@ -118,6 +125,16 @@ pub(crate) fn update<'a>(
         }
         Ok(())
     })
+}
+
+/// Waits for [`no_surplus`], but gives up in time: a stuck replica must not prevent every update.
+async fn wait_for_surplus(context: &StepContext, service: &str, id: &str) -> Result<(), StepError> {
+    let started = Instant::now();
+    let stopped = |tasks: &[ObservedTask]| match started.elapsed() < context.timeout / 2 {
+        true => no_surplus(id)(tasks),
+        false => Progress::Ready(()),
+    };
+    context.wait_for_tasks(service, stopped).await
 }
 
 /// Lets a `start-first` update finish if the change keeps its version and only scales the service.

@@ -87,6 +87,22 @@ pub(crate) fn none_stopping(id: &str) -> impl Fn(&[ObservedTask]) -> Progress<()
     }
 }
 
+/// Returns whether scaling has removed a replica that has not stopped yet.
+pub(crate) fn is_surplus(task: &ObservedTask) -> bool {
+    is_alive(task) && task.desired_state == TaskState::Remove && task.slot.is_some_and(|slot| slot > 0)
+}
+
+/// The condition that the replicas which scaling has removed have stopped. Await it before a change.
+///
+/// Swarm deletes their tasks at the next change of the service (*swarmkit, replicated orchestrator*:
+/// `deleteTasksMap`). No task then shows that they still use their addresses, ports and volumes.
+pub(crate) fn no_surplus(id: &str) -> impl Fn(&[ObservedTask]) -> Progress<()> {
+    move |tasks| {
+        let remains = tasks.iter().any(|task| task.service_id == id && is_surplus(task));
+        ready_if(!remains, "replicas that scaling has removed are still stopping")
+    }
+}
+
 /// The condition that each of this many replicas runs exactly once.
 pub(crate) fn all_run_once(id: &str, replicas: u64) -> impl Fn(&[ObservedTask]) -> Progress<()> {
     move |tasks| {

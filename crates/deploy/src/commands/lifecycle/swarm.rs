@@ -6,7 +6,7 @@ use super::targets::Targets;
 use crate::error::StepError;
 use crate::event::{ContainerProgress, ServiceProgress};
 use crate::steps::{services, stop_timeout};
-use crate::wait::condition::at_most;
+use crate::wait::condition::{at_most, no_surplus};
 use crate::wait::swarm_update;
 use hoist_engine::Progress;
 use hoist_engine::error::unless_missing;
@@ -53,6 +53,8 @@ pub(super) async fn stop(targets: &Targets, service: &str, timeout: Option<Durat
     let ending = ending_replicas(targets, service);
     if !targets.dry_run {
         let manager = context.manager()?;
+        let surplus = context.wait_for_tasks(service, no_surplus(&found.id));
+        stop_timeout::during(context, ending.clone(), timeout, surplus).await?;
         manager.modify_service(&found.id, stopped::stop).await?;
         if found.labels.contains_key(hoist_engine::labels::JOB) {
             crate::wait::jobs::until_idle(context, service, |run| run.ignores_stop = false).await?;
