@@ -7,6 +7,7 @@ use hoist::deploy::DeployError;
 use hoist::deploy::commands::{history, plan_up, rolling_upgrade};
 use hoist::plan::{Plan, PlanError};
 use hoist_simulated_engine::VirtualPool;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::aged_pool::{run_all_in, without_shop};
@@ -245,5 +246,31 @@ fn removed_replica_that_never_stops_blocks_no_change() {
     without_shop(async |pool, state| {
         let file = slow_to_stop("web", 1, 2, "5h");
         assert_eq!(left_at_next_change(pool, state, "5h", file, Command::Up).await, 2);
+    });
+}
+
+#[test]
+fn move_waits_for_a_replica_whose_task_is_deleted() {
+    without_shop(async |pool, state| {
+        let file = slow_to_stop("web", 1, 1, "1s");
+        run_all_in(pool, state, &[(file, Command::Up)]).await;
+        let replica = pool.with(|state| observed::containers(state, "shop")).remove(0);
+        let to = if replica.host == "lab-1" { "lab-2" } else { "lab-1" };
+        let send = |method, target: &str, body: &Value| {
+            pool.with(|state| state.send(replica.host, method, target, body))
+                .unwrap()
+        };
+        let mut config = send("GET", &format!("/containers/{}/json", replica.id), &Value::Null)["Config"].take();
+        config["Labels"]["com.docker.swarm.task.id"] = json!("deleted");
+        config["HostConfig"] = json!({"Binds": ["shop_data:/data"]});
+        send("POST", "/containers/create?name=late", &config);
+        send("POST", "/containers/late/start", &Value::Null);
+        let ending_late = async {
+            sleep(Duration::from_secs(45)).await;
+            assert_eq!(pool.with(|state| state.volume_files(to, "shop_data")), None);
+            send("DELETE", "/containers/late?force=true", &Value::Null);
+        };
+        let (ending, ()) = tokio::join!(run(pool, state, file, Command::MoveVolume(to)), ending_late);
+        assert_eq!(ending, Ending::Succeeded);
     });
 }

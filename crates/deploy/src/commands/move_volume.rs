@@ -14,6 +14,7 @@ mod attaching;
 mod checks;
 mod copying;
 mod records;
+mod removed_replicas;
 mod starting;
 
 use std::sync::Arc;
@@ -28,7 +29,7 @@ use crate::pipeline::{self, Command, Planned, Planner};
 use crate::session::Session;
 use crate::steps::container_files;
 use crate::steps::{hooks, remove_resource};
-use crate::wait::condition::{at_most, is_surplus, no_surplus};
+use crate::wait::condition::at_most;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use hoist_compose::Project;
 use hoist_engine::error::unless_missing;
@@ -282,10 +283,14 @@ impl RunningMove<'_> {
         let manager = self.context.manager()?;
         for service in self.services(observed).rev() {
             let name = service.labels.get(labels::SERVICE).unwrap_or(&service.name);
-            if observed.tasks.iter().any(is_surplus) {
-                let stopped = self.context.wait_for_tasks(name, no_surplus(&service.id)).await;
-                stopped.map_err(|error| self.failure(name, error))?;
-            }
+            let stopped = Box::pin(removed_replicas::until_stopped(
+                self.context,
+                observed,
+                name,
+                &service.id,
+            ))
+            .await;
+            stopped.map_err(|error| self.failure(name, error))?;
             if has_ended(service, observed) || service.spec.mode.as_ref().is_some_and(|mode| mode.replicated.is_none())
             {
                 continue;
