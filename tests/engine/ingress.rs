@@ -1,12 +1,12 @@
-//! Checks generated ingress configurations with HAProxy, in the image that Hoist builds for the
-//! ingress.
+//! Checks the configurations and scripts of the ingress with HAProxy, in the image that Hoist builds.
 
 use std::io::Write;
 use std::path::Path;
 use std::process::Stdio;
+use std::time::Duration;
 
 use hoist::plan::ingress::{Claim, ClaimedRoute, RouteOptions, RouteProtocol, system};
-use hoist_test_support::{docker, docker_command};
+use hoist_test_support::{Cleanup, docker, docker_command, inside, try_inside, wait_for};
 
 /// Returns routes of all kinds, with characters that need quoting in the configuration.
 fn claims() -> Vec<Claim> {
@@ -70,10 +70,14 @@ fn claims() -> Vec<Claim> {
     ]
 }
 
+fn image() -> String {
+    let provision = Path::new(env!("CARGO_MANIFEST_DIR")).join("provision/ingress");
+    docker(&["build", "--quiet", provision.to_str().unwrap()])
+}
+
 #[test]
 fn haproxy_accepts_generated_configurations() {
-    let provision = Path::new(env!("CARGO_MANIFEST_DIR")).join("provision/ingress");
-    let image = docker(&["build", "--quiet", provision.to_str().unwrap()]);
+    let image = image();
     let created = rcgen::generate_simple_self_signed(["shop.example.org".to_owned()]).unwrap();
     let pem = created.cert.pem() + &created.signing_key.serialize_pem();
     let system = system(&claims(), 3).unwrap().unwrap();
@@ -110,4 +114,55 @@ fn haproxy_accepts_generated_configurations() {
             assert!(!messages.contains(word), "{messages}\n{}", config.content);
         }
     }
+}
+
+fn start_router(name: &str) {
+    let start = r#"echo 'global
+        stats socket ipv4@127.0.0.1:8405 level operator
+    frontend web
+        mode http
+        bind :80
+        http-request return status 200' >/tmp/config; exec bash -c "$0" router "$1" /tmp/config"#;
+    let run = include_str!("../../provision/ingress/run.sh");
+    let count = include_str!("../../provision/ingress/count.awk");
+    let options = ["run", "--detach", "--network=none", "--user=65534", "--name", name];
+    docker(&[&options[..], &[&image(), "bash", "-c", start, run, count]].concat());
+    wait_inside(name, "grep -qx mawk /proc/*/comm");
+}
+
+fn wait_inside(container: &str, script: &str) {
+    wait_for(script, Duration::from_secs(60), || {
+        let result = try_inside(container, script);
+        (result.code == Some(0)).then_some(()).ok_or(result.output())
+    });
+}
+
+fn exit_code(container: &str) -> String {
+    let ended = || {
+        let state = docker(&["inspect", "--format={{.State.Status}} {{.State.ExitCode}}", container]);
+        state.strip_prefix("exited ").map(str::to_owned).ok_or(state)
+    };
+    wait_for("the router's end", Duration::from_secs(60), ended).0
+}
+
+#[test]
+fn stopping_router_stays_only_while_it_has_a_connection() {
+    let (busy, frozen) = ("hoist-engine-test-busy-router", "hoist-engine-test-frozen-router");
+    let cleanup = Cleanup::default();
+    cleanup.container(busy).container(frozen);
+    start_router(busy);
+    // Only 127.0.0.1 counts as the router's own address.
+    let client = r"exec 3<>/dev/tcp/127.0.0.2/80; printf 'GET / HTTP/1.0\r\n' >&3; touch /tmp/connected
+        until [ -e /tmp/finish ]; do sleep 0.2; done; printf '\r\n' >&3; cat <&3";
+    docker(&["exec", "--detach", busy, "bash", "-c", client]);
+    wait_inside(busy, "test -e /tmp/connected");
+    docker(&["kill", "--signal=USR1", busy]);
+
+    start_router(frozen);
+    inside(frozen, "kill -STOP $(grep -lx haproxy /proc/*/comm | cut -d/ -f3)");
+    docker(&["kill", "--signal=USR1", frozen]);
+    assert_eq!(exit_code(frozen), "137");
+
+    docker(&["exec", "--detach", busy, "touch", "/tmp/finish"]);
+    assert_eq!(exit_code(busy), "0");
 }
