@@ -5,10 +5,10 @@
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use hoist_test_support::{SshLogin, isolated, run, wait_for};
+use hoist_test_support::{CommandResult, SshLogin, isolated, run, wait_for};
 
 /// Prints a value that changes with each boot of the kernel.
 pub const BOOT_ID: &str = "cat /proc/sys/kernel/random/boot_id";
@@ -124,8 +124,24 @@ impl Machine {
         run(bash.args(self.arguments("tar -xC /"))).succeeds();
     }
 
+    /// Runs a shell command as root, with the output of a program of this machine as its input.
+    #[track_caller]
+    pub fn pipe(&self, source: &mut Command, command: &str) {
+        let mut source = source.stdout(Stdio::piped()).spawn().unwrap();
+        let input = source.stdout.take().unwrap();
+        let result = run(isolated(Command::new("ssh")).args(self.arguments(command)).stdin(input));
+        let status = source.wait().unwrap();
+        assert!(status.success(), "the source ended with {status}: {result}");
+        result.succeeds();
+    }
+
+    /// Runs a shell command as root. The exit code can have any value.
+    pub fn run(&self, command: &str) -> CommandResult {
+        run(isolated(Command::new("ssh")).args(self.arguments(command)))
+    }
+
     pub fn try_root(&self, command: &str) -> Result<String, String> {
-        let result = run(isolated(Command::new("ssh")).args(self.arguments(command)));
+        let result = self.run(command);
         if result.code == Some(0) {
             Ok(result.stdout.trim().to_owned())
         } else {

@@ -12,6 +12,7 @@ mod engine_change;
 #[expect(dead_code, reason = "`tests/pool/cluster` uses the rest")]
 #[path = "../pool/cluster/load.rs"]
 mod load;
+mod local_host;
 mod machines;
 mod mixed_pool;
 mod production;
