@@ -14,7 +14,7 @@ pub const OLDEST_MAINTAINED: u32 = 29;
 /// The list of maintained release branches.
 pub const SUPPORT_SOURCE: &str = "https://github.com/moby/moby/blob/master/project/BRANCHES-AND-TAGS.md";
 /// The first release without any of [`KNOWN_BUGS`].
-pub const RECOMMENDED: Release = Release(29, 9, 0);
+pub const RECOMMENDED: Release = Release(29, 9, 3);
 
 const ANY: Release = Release(0, 0, 0);
 
@@ -81,6 +81,11 @@ pub const KNOWN_BUGS: &[KnownBug] = &[
         source: "https://github.com/moby/moby/issues/53141",
     },
     KnownBug {
+        summary: "users of a host can inject packets into encrypted overlay networks",
+        affected: &[(ANY, Release(29, 8, 2))],
+        source: "https://github.com/moby/moby/security/advisories/GHSA-6m9p-4h64-m6vh",
+    },
+    KnownBug {
         summary: "other hosts can drop a restarted engine from DNS and load balancing",
         affected: &[(ANY, Release(29, 9, 0))],
         source: "https://github.com/moby/moby/pull/53688",
@@ -89,6 +94,11 @@ pub const KNOWN_BUGS: &[KnownBug] = &[
         summary: "overlay peers can become unreachable after a host rejoins",
         affected: &[(ANY, Release(29, 9, 0))],
         source: "https://github.com/moby/moby/pull/53663",
+    },
+    KnownBug {
+        summary: "overlay networks lose their encryption when firewalld reloads",
+        affected: &[(ANY, Release(29, 9, 3))],
+        source: "https://github.com/moby/moby/security/advisories/GHSA-6jhp-7446-hf7f",
     },
 ];
 
@@ -242,10 +252,10 @@ mod tests {
     #[test]
     fn hosts_with_one_release_share_a_warning() {
         assert_eq!(
-            warnings(["29.8.1", "20.10.24+dfsg1", "29.9.0", "20.10.24", ""]),
+            warnings(["29.8.1", "20.10.24+dfsg1", "29.9.3", "20.10.24", ""]),
             [
-                "Docker 20.10.24 on 2 hosts is out of support and has 4 known networking bugs",
-                "Docker 29.8.1 on 1 host has 2 known networking bugs"
+                "Docker 20.10.24 on 2 hosts is out of support and has 6 known networking bugs",
+                "Docker 29.8.1 on 1 host has 4 known networking bugs"
             ]
         );
     }
