@@ -5,7 +5,7 @@
 use std::io;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use tempfile::TempDir;
@@ -44,8 +44,10 @@ impl CiSession {
                 hint: Some("set it to the whole line that `hoist ci create NAME` prints".to_owned()),
             })?;
         // That folder is usually in memory.
-        let runtime = settings.environment.get("XDG_RUNTIME_DIR").map(PathBuf::from);
-        let path = runtime.filter(|path| path.is_dir()).unwrap_or_else(std::env::temp_dir);
+        let path = settings
+            .environment
+            .runtime_directory()
+            .unwrap_or_else(std::env::temp_dir);
         let state = unpack(&credentials, &path).map_err(|source| CliError::FileUnwritable { path, source })?;
         let (name, pools) = (credentials[0].name.clone(), credentials.into_iter().map(|own| own.pool));
         settings.act_as_pipeline(&name, pools.collect(), state.path());

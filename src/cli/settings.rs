@@ -3,6 +3,7 @@
 //! Commands do not read environment variables themselves.
 
 use std::collections::BTreeMap;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,6 +62,15 @@ impl Environment {
             .get(name)
             .map(String::as_str)
             .filter(|value| !value.is_empty())
+    }
+
+    /// Returns `XDG_RUNTIME_DIR` if this user can write there. WSL2 and `su` can leave it at a folder
+    /// that is missing or belongs to another user.
+    pub(super) fn runtime_directory(&self) -> Option<PathBuf> {
+        let path = Path::new(self.get("XDG_RUNTIME_DIR")?);
+        let folder = path.metadata().ok().filter(|found| found.is_dir())?;
+        let is_own = folder.uid() == rustix::process::geteuid().as_raw();
+        (is_own && folder.mode() & 0o700 == 0o700).then(|| path.to_owned())
     }
 }
 
@@ -133,9 +143,7 @@ impl Settings {
             .get("HOME")
             .map_or_else(|| PathBuf::from("/"), PathBuf::from);
         let state = state_directory(&environment, &home);
-        let runtime = environment
-            .get("XDG_RUNTIME_DIR")
-            .map(|path| Path::new(path).join("hoist"));
+        let runtime = environment.runtime_directory().map(|path| path.join("hoist"));
         Settings {
             files: arguments.files.clone(),
             project_name: arguments.project_name.clone(),
@@ -424,6 +432,26 @@ mod tests {
                 directory: PathBuf::from("/project"),
             },
         )
+    }
+
+    #[test]
+    fn unusable_runtime_directory_is_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let of = |path: &Path| {
+            settings(
+                GlobalArguments::default(),
+                &[("XDG_RUNTIME_DIR", path.to_str().unwrap())],
+            )
+        };
+        assert_eq!(of(folder.path()).runtime, folder.path().join("hoist"));
+        let read_only = folder.path().join("read-only");
+        std::os::unix::fs::DirBuilderExt::mode(&mut std::fs::DirBuilder::new(), 0o500)
+            .create(&read_only)
+            .unwrap();
+        for unusable in [folder.path().join("missing"), read_only] {
+            let settings = of(&unusable);
+            assert_eq!(settings.runtime, settings.state.join("run"));
+        }
     }
 
     #[test]
