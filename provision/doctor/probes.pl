@@ -6,12 +6,12 @@
 #
 #   probe SECONDS     each further line is `NUMBER NAMESPACE KIND ARGUMENT...`; `-` is the namespace
 #                     of the host. Answers `NUMBER ok|failed|skipped TEXT` for each.
-#   arrivals SECONDS  waits, then answers `SENDER PORT SIZE` for each datagram that has arrived.
+#   arrivals SECONDS  waits, then answers `SENDER PORT SIZE SOURCE` for each datagram that has arrived.
 #
 # `within SECONDS PROBE...` runs probes in the current network namespace.
 use strict;
 use Fcntl;
-use Socket qw(:DEFAULT inet_pton pack_sockaddr_in6);
+use Socket qw(:DEFAULT inet_ntop inet_pton pack_sockaddr_in6 unpack_sockaddr_in6);
 
 # Numbers of Linux that older versions of Socket do not export.
 use constant { RECEIVE_BUFFER => 33, ATTACH_FILTER => 26, ROUTE_MTU => 14, IGNORE_PATH_MTU => 3 };
@@ -26,6 +26,11 @@ sub address {
   my ($ip, $port) = @_;
   return (AF_INET6, pack_sockaddr_in6($port, inet_pton(AF_INET6, $ip))) if $ip =~ /:/;
   return (AF_INET, pack_sockaddr_in($port, inet_aton($ip)));
+}
+
+sub ip_of {
+  my $family = sockaddr_family($_[0]);
+  return inet_ntop($family, ($family == AF_INET ? unpack_sockaddr_in($_[0]) : unpack_sockaddr_in6($_[0]))[1]);
 }
 
 sub connected {
@@ -113,7 +118,7 @@ my %kinds = (
     return { socket => $socket, repeat => sub { send($socket, $request, 0); return }, readable => $readable };
   },
   # Sends IP packets of these sizes, which no router may split. Only the receiver knows the result.
-  # Port 0 stands for ESP.
+  # Port 0 stands for ESP. Returns the source address that the route chooses.
   datagrams => sub {
     my ($ip, $port, $sender, @sizes) = @_;
     my ($family, $peer) = address($ip, $port);
@@ -124,7 +129,7 @@ my %kinds = (
     # It also discards ESP of an unknown association, whose header is as long as that of UDP.
     my $header = $port ? '' : pack('N2', 256, 1);
     send($socket, $header . pack('a' . ($_ - $headers), pack('x8 N n3', $token, $sender, $port, $_)), 0, $peer) for @sizes, @sizes;
-    return 'ok';
+    return connect($socket, $peer) ? 'ok ' . ip_of(getsockname $socket) : 'ok';
   },
   # Returns the addresses to which IPVS sends new connections.
   backends => sub {
@@ -211,8 +216,8 @@ sub recorder {
 sub print_arrivals {
   my $mark = pack 'N', $token;
   for my $socket (@_) {
-    while (defined recv($socket, my $packet, 128, 0)) {
-      print join(' ', unpack 'n3', $1), "\n" if $packet =~ /\0{8}\Q$mark\E(.{6})/s;
+    while (defined(my $source = recv($socket, my $packet, 128, 0))) {
+      print join(' ', unpack('n3', $1), ip_of($source)), "\n" if $packet =~ /\0{8}\Q$mark\E(.{6})/s;
     }
   }
 }

@@ -62,16 +62,26 @@ impl Prober {
     /// Waits, then returns sender, port and size of each datagram that has arrived at the host's
     /// `address` since the last call.
     pub async fn arrivals(&mut self, address: IpAddr, seconds: f32) -> Result<Vec<[u16; 3]>, String> {
+        let all = self.arrivals_with_sources(address, seconds).await?;
+        Ok(all.into_iter().map(|(numbers, _)| numbers).collect())
+    }
+
+    /// Does the same as [`Self::arrivals`], with the source address of each datagram.
+    pub(crate) async fn arrivals_with_sources(
+        &mut self,
+        address: IpAddr,
+        seconds: f32,
+    ) -> Result<Vec<([u16; 3], IpAddr)>, String> {
         let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
         if !self.records.iter().any(|own| own == family) {
             return Err("it cannot record datagrams".to_owned());
         }
         let lines = within(STEP_LIMIT, self.shell.ask(&format!("arrivals {seconds}\n\n"))).await?;
-        let numbers = |line: &String| {
-            line.split(' ')
-                .filter_map(|number| number.parse().ok())
-                .collect::<Vec<u16>>()
+        let parse = |line: &String| {
+            let (numbers, source) = line.rsplit_once(' ')?;
+            let numbers = Vec::from_iter(numbers.split(' ').filter_map(|number| number.parse::<u16>().ok()));
+            Some((numbers.try_into().ok()?, source.parse().ok()?))
         };
-        Ok(lines.iter().filter_map(|line| numbers(line).try_into().ok()).collect())
+        Ok(lines.iter().filter_map(parse).collect())
     }
 }
