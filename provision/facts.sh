@@ -96,6 +96,12 @@ else
   exit 0
 fi
 
+if [ -e /etc/systemd/system/docker-tcp.socket ]; then
+  client=${SSH_CONNECTION:-}
+  as_root "$(command -v sshd)" -T -C "user=$(id -un),host=${client%% *},addr=${client%% *}" 2>/dev/null |
+    grep -qiE '^(allow(tcp|streamlocal)forwarding (no|remote)|disableforwarding yes)' && echo forbids_forwarding=yes
+fi
+
 as_root sh -s <<'AS_ROOT'
 # Wait for activate.sh of an interrupted run.
 if [ -e /etc/hoist/unfinished ]; then flock -w 90 /etc/hoist true; fi
@@ -126,12 +132,12 @@ esac
 root=$(sed -n 's/.*"data-root" *: *"\([^"]*\)".*/\1/p' /etc/docker/daemon.json 2>/dev/null | head -n 1)
 if [ -s "${root:-/var/lib/docker}/swarm/docker-state.json" ]; then echo in_cluster=yes; fi
 if [ ! -d "${root:-/var/lib/docker}/containers" ]; then echo never_ran=yes; fi
-echo "listen=$(sed -n 's/^ListenStream=//p' /etc/systemd/system/docker-tcp.socket 2>/dev/null)"
+sed -n 's/^ListenStream=/listen=/p' /etc/systemd/system/docker-tcp.socket 2>/dev/null
 if [ -e /etc/hoist/first-container ]; then echo "first_container=$(cat /etc/hoist/first-container)"; fi
 # Report a firewall that blocks the cluster's port, because the error of a failed join does not name
 # it. A rule that accepts all ports of an address counts as a rule for the other hosts.
 if grep -qs '^ENABLED=yes' /etc/ufw/ufw.conf; then
-  grep -qsE -e 'dport 2377|-s [0-9a-f.:/]+ -j ACCEPT' /etc/ufw/user.rules /etc/ufw/user6.rules || echo firewall=ufw
+  grep -qsE -e 'dports? ([0-9:]+,)*2377|-s [0-9a-f.:/]+ -j ACCEPT' /etc/ufw/user.rules /etc/ufw/user6.rules || echo firewall=ufw
 elif command -v firewall-cmd >/dev/null 2>&1 && systemctl is-active --quiet firewalld.service; then
   firewall-cmd --quiet --query-port=2377/tcp 2>/dev/null ||
     [ -n "$(firewall-cmd --zone=trusted --list-interfaces 2>/dev/null)" ] ||

@@ -1,14 +1,17 @@
 # Changes the nftables table `inet hoist`. The variable `action` selects what to do:
-#   check    installs nftables if `install` is yes, and checks that the kernel accepts `rules`
+#   check    installs nftables if `install` is yes, and exits with 3 unless the kernel accepts `rules`;
+#            prints `unchanged` if they are stored and loaded
 #   try      loads `rules`; a timer restores the stored ones after `seconds`
-#   confirm  stores `rules` for the next boot, with the systemd unit `unit`
+#   store    loads `rules`, and stores them for the next boot, with the systemd unit `unit`
+#   confirm  does the same after `try`
 #   revert   restores the stored rules
-#   admit    runs the nft commands in `rules` if the host filters traffic for `pool`
+#   admit    adds the elements in `rules` if the host filters traffic for `pool`
 #   remove   removes everything
-stored=/etc/hoist/firewall.nft
-service=/etc/systemd/system/hoist-firewall.service
+#   leave    does the same, but keeps the rules loaded for as long as the engine is in a cluster
+# Hoist puts functions.sh and loaded.sh before this script.
+# shellcheck shell=sh
 timer=hoist-firewall-rollback
-restore="if [ -e $stored ]; then nft -f $stored; else nft 'add table inet hoist; delete table inet hoist'; fi"
+restore="if [ -e ${stored:?} ]; then nft -f $stored; else nft 'add table inet hoist; delete table inet hoist'; fi"
 
 load() { printf '%s\n' "${rules:?}" | nft "$@" -f -; }
 stop_timer() { systemctl stop "$timer.timer" "$timer.service" 2>/dev/null || true; }
@@ -17,12 +20,14 @@ case ${action:?} in
   check)
     if ! command -v nft >/dev/null; then
       if [ "${install:?}" != yes ]; then
-        echo 'nftables is not installed, and the file forbids installing it' >&2
-        exit 1
+        echo 'nftables is not installed' >&2
+        exit 3
       fi
-      install_packages nftables
+      install_packages nftables >/dev/null || exit 3
     fi
-    load --check
+    load --check || exit 3
+    if has_rules && [ "$(grep -v '^add element' "$stored")" = "$rules" ] &&
+      ! systemctl --quiet is-active "$timer.timer"; then echo unchanged; fi
     ;;
   try)
     stop_timer
@@ -30,29 +35,40 @@ case ${action:?} in
       --timer-property RemainAfterElapse=no /bin/sh -c "$restore"
     load
     ;;
-  confirm)
+  store | confirm)
     # After a rollback, the login says nothing about the new rules.
-    if ! systemctl --quiet is-active "$timer.timer"; then
+    if [ "$action" = confirm ] && ! systemctl --quiet is-active "$timer.timer"; then
       echo 'the new rules were not confirmed in time, and were rolled back' >&2
       exit 1
     fi
     write "$stored" 0600 "${rules:?}"
     stop_timer
     load
-    write "$service" 0644 "${unit:?}"
-    systemctl --quiet enable hoist-firewall.service
+    write "${service:?}" 0644 "${unit:?}"
+    systemctl --quiet is-enabled hoist-firewall.service || systemctl --quiet enable hoist-firewall.service
     ;;
   revert)
     sh -c "$restore"
     stop_timer
     ;;
   admit)
-    if grep -qsxF "# pool ${pool:?}" "$stored" && nft list set inet hoist hosts4 >/dev/null 2>&1; then load; fi
+    if grep -qsxF "# pool ${pool:?}" "$stored" && grep -q 'set hosts4' "$stored"; then
+      former=$(cat "$stored")
+      new=$(printf '%s\n' "${rules:?}" | grep -vxFf "$stored" || true)
+      # A new member must stay one if this host reboots before it has its next rules.
+      write "$stored" 0600 "$(printf '%s\n' "$former" "$new")"
+      if nft list set inet hoist hosts4 >/dev/null 2>&1; then load; fi
+    fi
     ;;
-  remove)
+  remove | leave)
     stop_timer
-    if [ -e "$service" ]; then systemctl --quiet disable hoist-firewall.service; fi
+    if [ -e "${service:?}" ]; then systemctl --quiet disable hoist-firewall.service; fi
     rm -f "$service" "$stored"
-    if nft list table inet hoist >/dev/null 2>&1; then nft delete table inet hoist; fi
+    if ! nft list table inet hoist >/dev/null 2>&1; then exit 0; fi
+    if [ "$action" = remove ]; then
+      nft delete table inet hoist
+    else
+      systemd-run --quiet --collect --unit "$timer" /bin/sh -c "while ss -Hlun | grep -q ':7946 '; do sleep 1; done; $restore"
+    fi
     ;;
 esac

@@ -134,6 +134,7 @@ pub async fn run(mut arguments: Arguments) -> u8 {
     );
     let width = output.size(Stream::Stdout).map(|(columns, _)| columns);
     let command = Box::pin(carry_out(arguments.command, &settings, &output)).instrument(span);
+    let command = hoist_bootstrap::SharedLogins::default().scope(command);
     match TERMINAL_WIDTH.scope(width, command).await {
         Ok(()) => 0,
         Err(error) => {

@@ -117,6 +117,8 @@ pub async fn hosts(arguments: HostsArguments, settings: &Settings, output: &Outp
                 // password.
                 drop(bootstrap::SshSession::connect(&host, &operator.runtime, operator.ssh_timeout, &|_| ()).await);
             }
+            // `ssh` replaces this process, which then closes nothing.
+            bootstrap::SharedLogins::current().close();
             let terminal = output.is_terminal(Stream::Stdout) && arguments.command.is_empty();
             let folder = settings.state.join("pools").join(&host.pool);
             let fail = |source| CliError::Program {

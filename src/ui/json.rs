@@ -83,6 +83,7 @@ fn host_fields(progress: &HostProgress) -> Value {
 fn bootstrap_fields(progress: &Bootstrap) -> Value {
     match progress {
         Bootstrap::WaitingForSsh { reason } => json!({"state": "waiting_for_ssh", "reason": reason}),
+        Bootstrap::WaitingForCloudInit => json!({"state": "waiting_for_cloud_init"}),
         Bootstrap::ReadingFacts => json!({"state": "reading_facts"}),
         Bootstrap::InstallingDocker { attempt } => json!({"state": "installing_docker", "attempt": attempt}),
         Bootstrap::CheckingUpdates => json!({"state": "checking_updates"}),
@@ -192,6 +193,7 @@ mod tests {
         {"time":"T","kind":"host","name":"lab-1","state":"booting"}
         {"time":"T","kind":"host","name":"lab-1","state":"waiting_for_ssh"}
         {"time":"T","kind":"host","name":"lab-1","state":"waiting_for_ssh","reason":"connection refused\n"}
+        {"time":"T","kind":"host","name":"lab-1","state":"waiting_for_cloud_init"}
         {"time":"T","kind":"host","name":"lab-1","state":"reading_facts"}
         {"time":"T","kind":"host","name":"lab-1","state":"installing_docker","attempt":1}
         {"time":"T","kind":"host","name":"lab-1","state":"installing_docker","attempt":2}

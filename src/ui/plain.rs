@@ -125,6 +125,7 @@ mod tests {
          host lab-1        booting
          host lab-1        waiting for SSH
          host lab-1        waiting for SSH (connection refused)
+         host lab-1        waiting for cloud-init
          host lab-1        reading facts
          host lab-1        installing Docker
          host lab-1        installing Docker (attempt 2)

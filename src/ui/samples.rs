@@ -100,6 +100,7 @@ fn hosts() -> Vec<Event> {
         Bootstrap::WaitingForSsh {
             reason: Some("connection refused\n".to_owned()),
         },
+        Bootstrap::WaitingForCloudInit,
         Bootstrap::ReadingFacts,
         Bootstrap::InstallingDocker { attempt: 1 },
         Bootstrap::InstallingDocker { attempt: 2 },

@@ -255,6 +255,7 @@ fn bootstrap_line(host: &str, progress: &Bootstrap) -> StatusLine {
         Bootstrap::WaitingForSsh { reason } => {
             line("waiting for SSH", Tone::Active).detail(reason.as_deref().unwrap_or_default())
         }
+        Bootstrap::WaitingForCloudInit => line("waiting for cloud-init", Tone::Active),
         Bootstrap::ReadingFacts => line("reading facts", Tone::Active),
         Bootstrap::InstallingDocker { attempt: 0 | 1 } => line("installing Docker", Tone::Active),
         Bootstrap::InstallingDocker { attempt } => {

@@ -1,6 +1,8 @@
 //! Errors of the host bootstrap. Each names its host or pool, and most have a hint.
 
 use super::pki::TrustError;
+use super::ssh::failure::{LIMITED, TOO_MANY_KEYS, UNAPPROVED};
+use super::ssh::tunnel::FORWARDING;
 use hoist_engine::EngineError;
 
 /// An error while a host is bootstrapped or joins its cluster.
@@ -137,10 +139,29 @@ fn no_ssh(host: &str, address: &str, seconds: Option<u64>) -> String {
 /// What apt, and curl in dnf and zypper, say without DNS.
 const NO_DNS: [&str; 2] = ["Temporary failure resolving", "Could not resolve"];
 
+/// sshd refuses to forward a Unix socket if either option forbids it.
+const ALLOW_FORWARDING: &str = "set both `AllowTcpForwarding` and `AllowStreamLocalForwarding` to `local` or `yes` in the \
+                                host's /etc/ssh/sshd_config and sshd_config.d, and run `sudo systemctl reload ssh` there";
+
 impl BootstrapError {
     /// Returns what the user can do about the error.
     pub fn hint(&self) -> Option<String> {
         let hint = match self {
+            BootstrapError::NoSsh { address, reason, .. } if reason.contains(LIMITED) => format!(
+                "do not connect for 30 s, check that `ssh {address}` works, and run the same command again; \
+                 `sudo ufw insert 1 allow from YOUR_ADDRESS to any port 22` on the host lifts ufw's limit for you"
+            ),
+            BootstrapError::NoSsh { reason, .. } if reason.contains(UNAPPROVED) => {
+                "unlock your SSH agent or password manager, run the same command again, and approve the login or touch \
+                 the key when it asks"
+                    .to_string()
+            }
+            BootstrapError::LoginRefused { reason, .. } if reason.contains(TOO_MANY_KEYS) => {
+                "your SSH agent offers more keys than the host tries: set the host's `identity_file` to the right one; \
+                 for a key that only the agent has, name a file with its public key (see `ssh-add -L`)"
+                    .to_string()
+            }
+            BootstrapError::Step { step: FORWARDING, .. } => format!("{ALLOW_FORWARDING}, or remove `api: ssh` from `x-pool.docker`"),
             BootstrapError::NoSsh {
                 address, seconds: None, ..
             } => format!("make sure that `ssh {address}` works on this machine; run `hoist up` again to continue"),
@@ -168,6 +189,11 @@ impl BootstrapError {
                     .to_string()
             }
             BootstrapError::Unprotected { hint, .. } | BootstrapError::Obstacle { hint, .. } => hint.clone(),
+            BootstrapError::Install { output, .. } if output.iter().any(|line| line.starts_with("curl: (")) => {
+                "the host cannot reach Docker's repository, and all new hosts of one command use the same source: let it \
+                 reach download.docker.com, or set `x-pool.docker.install: distro`"
+                    .to_string()
+            }
             BootstrapError::Install { reason, output, .. } if output.iter().chain([reason]).any(|line| NO_DNS.iter().any(|own| line.contains(own))) => {
                 "the host cannot resolve names: give it a DNS server (on OpenStack, `network.dns`), and run the same command again".to_string()
             }
@@ -198,7 +224,7 @@ impl BootstrapError {
             }
             BootstrapError::ApiUnreachable { port, .. } => format!(
                 "open port {port} for this machine (firewall, security group), or set `x-pool: {{docker: {{api: ssh}}}}`, which \
-                 needs port 22 only"
+                 needs only port 22, and an sshd without `AllowTcpForwarding no`"
             ),
             BootstrapError::ApiOpen { .. } => {
                 "remove the configuration that exposes the API, such as an `ExecStart` option or a proxy; Hoist has \

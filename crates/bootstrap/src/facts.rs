@@ -48,8 +48,8 @@ pub(super) struct BootstrapState {
     pub pending: bool,
     /// Whether the engine is in a cluster.
     pub in_cluster: bool,
-    /// Where the engine's TCP socket listens: a port or `address:port`.
-    pub listen: Option<String>,
+    /// Where the engine's TCP socket listens, each a port or `address:port`.
+    pub listen: Vec<String>,
     pub units: BTreeMap<String, UnitState>,
     /// Whether the program that loads AppArmor profiles is installed.
     pub apparmor_parser: bool,
@@ -61,6 +61,8 @@ pub(super) struct BootstrapState {
     pub replaced_version: Option<String>,
     /// An active firewall without a rule for the cluster's port: `ufw` or `firewalld`.
     pub firewall: Option<String>,
+    /// Whether the engine has a TCP socket, and sshd would not forward its Unix socket instead.
+    pub forbids_forwarding: bool,
     /// The groups of the login user.
     pub groups: Vec<String>,
     /// The message of sudo if it refused.
@@ -144,6 +146,7 @@ fn parse(output: &ScriptOutput) -> Option<HostSurvey> {
             "daemon_settings" => state.daemon_settings = Some(decode(value)?),
             "ssh_address" => state.ssh_address = value.parse().ok(),
             "address" => state.addresses.extend(value.parse::<IpAddr>()),
+            "listen" => state.listen.push(value.to_owned()),
             "interface" => interfaces.add_address(value),
             "route" => interfaces.add_route(value),
             _ => {
@@ -164,9 +167,9 @@ fn parse(output: &ScriptOutput) -> Option<HostSurvey> {
     state.log_option = values.contains_key("log_option");
     state.nftables_option = values.contains_key("nftables_option");
     state.never_ran = values.contains_key("never_ran");
+    state.forbids_forwarding = values.contains_key("forbids_forwarding");
     state.snap = values.contains_key("snap");
     state.in_cluster = values.contains_key("in_cluster");
-    state.listen = present("listen");
     state.apparmor_parser = values.contains_key("apparmor_parser");
     state.container_selinux = values.contains_key("container_selinux");
     state.first_container = present("first_container");
@@ -252,7 +255,7 @@ mod tests {
         .unwrap();
         assert_eq!(survey.state.daemon_json.as_deref(), Some("{\"a\": 1}\n"));
         assert!(survey.state.pending && survey.state.in_cluster && !survey.state.has_tls());
-        assert_eq!(survey.state.listen.as_deref(), Some("2376"));
+        assert_eq!(survey.state.listen, ["2376"]);
         let key = &survey.state.files["/etc/hoist/pki/ca.pem"];
         assert_eq!(
             (key.mode.as_str(), key.owner.as_str(), key.digest.as_str()),

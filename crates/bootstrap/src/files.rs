@@ -1,7 +1,5 @@
 //! Decides which files a host needs, and which of them are missing or outdated. Pure.
 
-use std::net::{IpAddr, SocketAddr};
-
 use minijinja::context;
 use sha2::{Digest, Sha256};
 
@@ -125,12 +123,12 @@ pub(super) enum FilesError {
 }
 
 /// Determines the needed files. `ca` is the certificate of the pool's CA in PEM if the API uses
-/// TLS. The API listens on `address`.
+/// TLS. The API listens on `addresses`.
 pub(super) fn needed(
     settings: &BootstrapSettings,
     survey: &HostSurvey,
     ca: Option<&str>,
-    address: &str,
+    addresses: &[String],
 ) -> Result<FileChanges, FilesError> {
     let state = &survey.state;
     let mut merged = daemon_json::merge(
@@ -163,10 +161,14 @@ pub(super) fn needed(
         &["docker.socket"]
     } else {
         let tls = settings.api == Api::Tls;
-        let listen = match address.contains(':') {
-            true => format!("[{address}]:{}", settings.port),
-            false => format!("{address}:{}", settings.port),
+        let with_port = |address: &String| {
+            if address.contains(':') {
+                format!("[{address}]:{}", settings.port)
+            } else {
+                format!("{address}:{}", settings.port)
+            }
         };
+        let listen = Vec::from_iter(addresses.iter().map(with_port));
         let socket = render("docker-tcp.socket", context! { tls, listen }).map_err(fault)?;
         add(SOCKET_UNIT.to_string(), "644", socket);
         let drop_in = render("docker-service.conf", context! {}).map_err(fault)?;
@@ -191,21 +193,6 @@ pub(super) fn needed(
         new_key: false,
         daemon_json_reloadable: merged.reloadable,
     })
-}
-
-/// Returns the host's own address at which operators arrive when they connect to `login`, an IP
-/// address or a name. The two differ behind NAT, such as a floating IP.
-pub(super) fn management_address(state: &BootstrapState, login: &str) -> Option<IpAddr> {
-    let named = match login.parse::<IpAddr>() {
-        Ok(address) => Some(address),
-        // A name can have several addresses. Keep the present one, because a change restarts the
-        // engine.
-        Err(_) => (state.listen.as_deref()).and_then(|listen| Some(listen.parse::<SocketAddr>().ok()?.ip())),
-    };
-    // The address of a tunnel that ends on the host is not the address at which clients reach the
-    // API.
-    let arrived = state.ssh_address.filter(|address| !address.is_loopback());
-    named.filter(|address| state.addresses.contains(address)).or(arrived)
 }
 
 fn is_installed(state: &BootstrapState, file: &HostFile) -> bool {
@@ -244,7 +231,7 @@ mod tests {
     use super::*;
 
     fn needed_with(settings: &BootstrapSettings, survey: &HostSurvey, ca: Option<&str>) -> FileChanges {
-        needed(settings, survey, ca, "10.0.0.5").unwrap_or_else(|refusal| panic!("{refusal:?}"))
+        needed(settings, survey, ca, &["10.0.0.5".to_owned()]).unwrap_or_else(|refusal| panic!("{refusal:?}"))
     }
 
     /// Returns the host's survey after the files were written.
@@ -302,24 +289,6 @@ mod tests {
         assert_eq!(mtu(&settings, &new), None);
         settings.daemon.insert("mtu".to_owned(), 1300.into());
         assert_eq!(mtu(&settings, &running), Some(1300));
-    }
-
-    #[test]
-    fn api_listens_where_operators_arrive() {
-        let [private, other] = ["10.0.0.5", "fd00::5"].map(|text| text.parse::<IpAddr>().unwrap());
-        let mut state = BootstrapState {
-            addresses: vec![private, other],
-            ssh_address: Some(private),
-            listen: Some("2376".to_owned()),
-            ..BootstrapState::default()
-        };
-        assert_eq!(management_address(&state, "fd00::5"), Some(other));
-        assert_eq!(management_address(&state, "203.0.113.7"), Some(private));
-        assert_eq!(management_address(&state, "web.example.org"), Some(private));
-        state.listen = Some("[fd00::5]:2376".to_owned());
-        assert_eq!(management_address(&state, "web.example.org"), Some(other));
-        state.ssh_address = "127.0.0.1".parse().ok();
-        assert_eq!(management_address(&state, "203.0.113.7"), None);
     }
 
     #[test]

@@ -1,8 +1,8 @@
 //! Loads firewall rules on one host: `docs/manual/networks.md#firewall`.
 //!
 //! The rules are an nftables table of their own, so the engine and its rules stay untouched. New
-//! rules are stored only after a new login has passed them. Until then, a timer on the host is
-//! ready to restore the former ones.
+//! rules that filter SSH are stored only after a new login has passed them. Until then, a timer on
+//! the host is ready to restore the former ones.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -11,30 +11,48 @@ use std::time::Duration;
 
 use minijinja::context;
 use sha2::{Digest, Sha256};
-use tokio::net::TcpStream;
 
 use super::pki::{CertificateStore, HostTrust};
-use super::ssh::options::real_address;
+use super::ssh::failure::LIMITED;
+use super::ssh::logins::PAUSE;
+use super::ssh::reach::api_answers;
+use super::templates::with_variables;
 use super::{Api, BootstrapError, BootstrapSettings, Install, SshSession};
+use hoist_compose::model::Protocol;
 use hoist_hosts::Host;
 
 const RULES: &str = include_str!("../../../provision/firewall/rules.nft.j2");
 const SCRIPT: &str = concat!(
     include_str!("../../../provision/functions.sh"),
+    include_str!("../../../provision/firewall/loaded.sh"),
     include_str!("../../../provision/firewall/change.sh")
+);
+const STATE: &str = concat!(
+    include_str!("../../../provision/functions.sh"),
+    include_str!("../../../provision/firewall/loaded.sh"),
+    include_str!("../../../provision/firewall/state.sh")
 );
 const UNIT: &str = include_str!("../../../provision/firewall/hoist-firewall.service");
 const STEP: &str = "changing the firewall";
 /// Time limit for a connection to a host that has just answered.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
-/// Time after which a host restores its rules. It covers the connections to SSH and the Docker API.
-const ROLLBACK_SECONDS: &str = "45";
+/// Time after which a host restores its rules. It covers the connections to SSH and the Docker API,
+/// a pause after a refused one, and a login that waits for the user.
+const ROLLBACK_SECONDS: &str = "120";
+/// Exit code of the script if the host cannot load the rules.
+const CANNOT_LOAD: i32 = 3;
+/// What a host needs for the rules.
+#[doc(hidden)]
+pub const REQUIREMENTS: &str =
+    "install the package `nftables` and use a kernel with `nf_tables`, `nft_ct`, `nft_fib_inet` and `nft_reject_inet`";
 
 /// The rules of one host.
 #[derive(Debug, Clone, Default)]
 pub struct Rules {
-    /// `None`: incoming traffic is not filtered.
+    /// `None`: incoming traffic is not filtered, except by [`Self::cluster`].
     pub sources: Option<Sources>,
+    /// The only addresses that reach the ports of the cluster. [`Self::sources`] overrides it.
+    pub cluster: Option<BTreeSet<IpAddr>>,
     /// Whether the firewall blocks containers from reaching the cloud's metadata service.
     pub blocks_metadata: bool,
 }
@@ -49,6 +67,8 @@ pub struct Sources {
     pub web_over_ipv6: bool,
     /// Whether the hosts agree on the holder of a virtual address.
     pub vrrp: bool,
+    /// Ports of the host itself that accept all sources.
+    pub open_ports: Vec<(u16, Protocol)>,
 }
 
 impl Rules {
@@ -60,7 +80,11 @@ impl Rules {
     }
 
     fn render(&self, settings: &BootstrapSettings, ssh_port: u16) -> String {
-        let sources = self.sources.clone().unwrap_or_default();
+        let sources = self.sources.clone().unwrap_or_else(|| Sources {
+            hosts: self.cluster.clone().unwrap_or_default(),
+            ..Sources::default()
+        });
+        let open = |(port, protocol): &(u16, Protocol)| format!("{} dport {port}", protocol.as_str());
         let matches = |networks: &[(IpAddr, u8)]| -> Vec<String> {
             let family = |address: &IpAddr| if address.is_ipv4() { "ip" } else { "ip6" };
             networks
@@ -80,6 +104,8 @@ impl Rules {
             pool => settings.pool.as_str(),
             blocks_metadata => self.blocks_metadata,
             filters => self.sources.is_some(),
+            closes => self.sources.is_none() && self.cluster.is_some(),
+            open_ports => Vec::from_iter(sources.open_ports.iter().map(open)),
             ports => api_port(settings).into_iter().chain([ssh_port]).collect::<Vec<_>>(),
             hosts => vec![hosts(true), hosts(false)],
             web_over_ipv6 => sources.web_over_ipv6,
@@ -111,33 +137,59 @@ pub async fn apply(
     settings: &BootstrapSettings,
     runtime: &Path,
 ) -> Result<(), BootstrapError> {
-    let unprotected = |reason: &str, hint: &str| BootstrapError::Unprotected {
+    match load(host, rules, settings, runtime).await? {
+        Loaded::Changed | Loaded::Unchanged => Ok(()),
+        Loaded::Impossible(reason) => Err(cannot_load(host, &reason)),
+    }
+}
+
+/// The result of [`load`].
+#[doc(hidden)]
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Loaded {
+    Changed,
+    Unchanged,
+    /// The host cannot load the rules, for this reason.
+    Impossible(String),
+}
+
+/// Returns the error for [`Loaded::Impossible`].
+#[doc(hidden)]
+pub fn cannot_load(host: &Host, reason: &str) -> BootstrapError {
+    BootstrapError::Unprotected {
         host: host.name.clone(),
-        reason: reason.to_owned(),
-        hint: hint.to_owned(),
-    };
+        reason: format!("cannot load firewall rules: {reason}"),
+        hint: format!(
+            "{REQUIREMENTS}; no rules are needed with `firewall: false` and `metadata_access: true` in `x-pool`"
+        ),
+    }
+}
+
+/// Does the same as [`apply`], and says what has happened.
+#[doc(hidden)]
+pub async fn load(
+    host: &Host,
+    rules: &Rules,
+    settings: &BootstrapSettings,
+    runtime: &Path,
+) -> Result<Loaded, BootstrapError> {
     let session = SshSession::connect(host, runtime, settings.ssh_timeout, &|_| ()).await?;
     // Client address, client port, server address, server port. They can differ from those of the
     // login.
-    let connection = session.run(STEP, "echo \"$SSH_CONNECTION\"").await?.stdout;
+    let connection = match rules.sources {
+        Some(_) => session.run(STEP, "echo \"$SSH_CONNECTION\"").await?.stdout,
+        None => String::new(),
+    };
     let mut words = connection.split_whitespace().rev();
     let ssh_port = words.next().and_then(|port| port.parse().ok()).or(host.login.port);
     let client = words.nth(2).unwrap_or("an unknown address");
     let text = rules.render(settings, ssh_port.unwrap_or(22));
-    let install = if settings.install == Install::Never {
-        "no"
-    } else {
-        "yes"
-    };
-    match change(&session, &[("action", "check"), ("rules", &text), ("install", install)]).await {
-        Err(BootstrapError::Step { reason, .. }) => {
-            return Err(unprotected(
-                &format!("cannot load firewall rules: {reason}"),
-                "install the package `nftables` and use a kernel with `nf_tables`, `nft_ct` and `nft_reject_inet`; \
-                 no rules are needed with `firewall: false` and `metadata_access: true` in `x-pool`",
-            ));
-        }
-        other => other?,
+    let loaded = check(&session, &text, settings.install != Install::Never).await?;
+    let store = |action| [("action", action), ("rules", text.as_str()), ("unit", UNIT)];
+    match loaded {
+        Loaded::Impossible(_) => return Ok(loaded),
+        Loaded::Changed if rules.sources.is_some() => {}
+        _ => return change(&session, &store("store")).await.map(|()| loaded),
     }
     let api_answered = api_answers(host, settings).await;
     change(
@@ -145,24 +197,113 @@ pub async fn apply(
         &[("action", "try"), ("rules", &text), ("seconds", ROLLBACK_SECONDS)],
     )
     .await?;
-    if let Ok(second) = connect(host, runtime).await
-        && (!api_answered || api_answers(host, settings).await)
-    {
-        return change(&second, &[("action", "confirm"), ("rules", &text), ("unit", UNIT)]).await;
-    }
+    let failure = match log_in_again(host, runtime).await {
+        Ok(second) if !api_answered || api_answers(host, settings).await => {
+            return change(&second, &store("confirm")).await.map(|()| loaded);
+        }
+        outcome => outcome.err(),
+    };
     // The rules keep existing connections open.
     let outcome = match tokio::time::timeout(CONNECT_LIMIT, change(&session, &[("action", "revert")])).await {
         Ok(Ok(())) => "were rolled back".to_owned(),
         _ => format!("are rolled back within {ROLLBACK_SECONDS} s"),
     };
-    Err(unprotected(
-        &format!("the new firewall rules lock this machine out, and {outcome}"),
-        &format!("add the address of this machine to `x-pool.allow`; the host sees this machine as {client}"),
-    ))
+    Err(match failure {
+        Some(error) if !is_silence(&error) => error,
+        _ => BootstrapError::Unprotected {
+            host: host.name.clone(),
+            reason: format!("the new firewall rules lock this machine out, and {outcome}"),
+            hint: format!("add the address of this machine to `x-pool.allow`; the host sees this machine as {client}"),
+        },
+    })
+}
+
+/// Returns what loading these rules would do.
+async fn check(session: &SshSession, rules: &str, may_install: bool) -> Result<Loaded, BootstrapError> {
+    let failed = |reason, output| BootstrapError::Step {
+        host: session.host().to_owned(),
+        step: STEP,
+        reason,
+        output,
+    };
+    let install = if may_install { "yes" } else { "no" };
+    let script = with_variables(SCRIPT, &[("action", "check"), ("rules", rules), ("install", install)]);
+    let script = script.map_err(|error| failed(error.to_string(), Vec::new()))?;
+    let output = session.run_as_root(STEP, &script).await?;
+    let reason = output.stderr.trim().to_owned();
+    match output.status {
+        Some(0) if output.stdout.trim() == "unchanged" => Ok(Loaded::Unchanged),
+        Some(0) => Ok(Loaded::Changed),
+        Some(CANNOT_LOAD) => Ok(Loaded::Impossible(reason)),
+        _ => Err(failed(reason, output.last_lines(20))),
+    }
+}
+
+/// Logs in through new rules, after a pause if the host limits logins.
+async fn log_in_again(host: &Host, runtime: &Path) -> Result<SshSession, BootstrapError> {
+    match SshSession::connect_anew(host, runtime, CONNECT_LIMIT, &|_| ()).await {
+        Err(error) if is_limited(&error) => SshSession::connect_anew(host, runtime, PAUSE, &|_| ()).await,
+        outcome => outcome,
+    }
+}
+
+fn is_limited(error: &BootstrapError) -> bool {
+    matches!(error, BootstrapError::NoSsh { reason, .. } if reason.contains(LIMITED))
+}
+
+/// Returns whether a login has failed as it would through these rules, which drop packets and refuse
+/// none.
+fn is_silence(error: &BootstrapError) -> bool {
+    matches!(error, BootstrapError::NoSsh { seconds: Some(_), .. }) && !is_limited(error)
+}
+
+/// What a host reports about its rules.
+#[doc(hidden)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct RulesState {
+    /// Whether it has Hoist's rules, now and at its next boot.
+    pub is_loaded: bool,
+    /// The encrypted networks whose rules its engine has lost.
+    pub unencrypted: Vec<String>,
+}
+
+/// Asks a host about its rules, without changing it.
+///
+/// # Errors
+///
+/// The login fails, or the engine or `iptables` does not answer.
+#[doc(hidden)]
+pub async fn state(session: &SshSession) -> Result<RulesState, BootstrapError> {
+    let output = session
+        .run_as_root_to_success("reading the firewall rules", STATE)
+        .await?
+        .stdout;
+    let unencrypted = output.lines().filter_map(|line| line.strip_prefix("unencrypted "));
+    Ok(RulesState {
+        is_loaded: output.lines().any(|line| line == "loaded"),
+        unencrypted: unencrypted.map(str::to_owned).collect(),
+    })
+}
+
+/// Returns why a host as it is could not load the rules, without changing it.
+///
+/// # Errors
+///
+/// The connection is lost.
+#[doc(hidden)]
+pub async fn can_load(
+    session: &SshSession,
+    rules: &Rules,
+    settings: &BootstrapSettings,
+) -> Result<Result<(), String>, BootstrapError> {
+    Ok(match check(session, &rules.render(settings, 22), false).await? {
+        Loaded::Impossible(reason) => Err(reason),
+        Loaded::Changed | Loaded::Unchanged => Ok(()),
+    })
 }
 
 /// Opens an existing firewall of the pool for more hosts and for the current port of the Docker
-/// API, until the next [`apply`] or boot.
+/// API, until the next [`apply`].
 ///
 /// # Errors
 ///
@@ -182,6 +323,7 @@ pub async fn admit(
         .chain(port)
         .map(|element| format!("add element inet hoist {element}\n"))
         .collect();
+    let commands = commands.trim_end();
     if commands.is_empty() {
         return Ok(());
     }
@@ -192,7 +334,7 @@ pub async fn admit(
     }
     change(
         &session,
-        &[("action", "admit"), ("pool", &settings.pool), ("rules", &commands)],
+        &[("action", "admit"), ("pool", &settings.pool), ("rules", commands)],
     )
     .await
 }
@@ -206,17 +348,20 @@ pub async fn remove(host: &Host, runtime: &Path) -> Result<(), BootstrapError> {
     change(&connect(host, runtime).await?, &[("action", "remove")]).await
 }
 
+/// Does the same as [`remove`] for a host that is about to leave its cluster. The rules apply until then.
+///
+/// # Errors
+///
+/// The login or systemd fails.
+#[doc(hidden)]
+pub async fn remove_on_leaving(host: &Host, runtime: &Path) -> Result<(), BootstrapError> {
+    change(&connect(host, runtime).await?, &[("action", "leave")]).await
+}
+
 async fn connect(host: &Host, runtime: &Path) -> Result<SshSession, BootstrapError> {
     SshSession::connect(host, runtime, CONNECT_LIMIT, &|_| ()).await
 }
 
 async fn change(session: &SshSession, variables: &[(&str, &str)]) -> Result<(), BootstrapError> {
     session.run_with_variables(STEP, SCRIPT, variables).await.map(drop)
-}
-
-/// Tries the port of the Docker API. SSH may arrive from another address, that of a jump host.
-async fn api_answers(host: &Host, settings: &BootstrapSettings) -> bool {
-    let Some(port) = api_port(settings) else { return false };
-    let connected = TcpStream::connect((real_address(host).await, port));
-    matches!(tokio::time::timeout(CONNECT_LIMIT, connected).await, Ok(Ok(_)))
 }

@@ -13,6 +13,8 @@ pub mod esp;
 mod facts;
 mod files;
 pub mod firewall;
+#[doc(hidden)]
+pub mod first_boot;
 pub mod glance_download;
 pub mod host_key;
 mod interfaces;
@@ -35,6 +37,8 @@ use std::sync::Arc;
 
 pub use bootstrap_digest::bootstrap_digest;
 pub use docker::install::{image_install_script, install_script, is_version};
+#[doc(hidden)]
+pub use docker::source::DockerSource;
 pub use error::BootstrapError;
 pub use interfaces::Interfaces;
 pub use membership::{
@@ -43,7 +47,11 @@ pub use membership::{
     settle_managers, stored_state, usual_managers,
 };
 pub use pki::CertificateStore;
+#[doc(hidden)]
+pub use ready::Bootstrap;
 pub use ready::{bootstrap, prepare};
+#[doc(hidden)]
+pub use ssh::logins::SharedLogins;
 pub use ssh::options::{Route, interactive, real_address, route};
 pub use ssh::pipeline;
 pub use ssh::reach::reach;
@@ -53,7 +61,6 @@ pub use ssh::tunnel::Tunnel;
 
 use hoist_engine::{Endpoint, Engine};
 use hoist_hosts::Host;
-use ssh::kept_session::KeptSession;
 
 /// The desired state of every host of a pool.
 #[derive(Debug, Clone, PartialEq)]
@@ -168,6 +175,7 @@ pub enum BootstrapProgress {
     WaitingForSsh {
         reason: Option<String>,
     },
+    WaitingForCloudInit,
     ReadingFacts,
     InstallingDocker {
         attempt: u32,
@@ -219,10 +227,11 @@ pub struct ReadyHost {
     pub bootstrap_labels: BTreeMap<String, String>,
     /// Whether this run changed anything on the host.
     pub changed: bool,
+    /// Whether the engine had the state of a cluster before this run.
+    #[doc(hidden)]
+    pub was_member: bool,
     /// The directory for the sockets of further SSH connections to the host.
     pub(crate) runtime_directory: PathBuf,
-    /// The SSH connection of the bootstrap, for the steps of joining the cluster.
-    pub(crate) kept_session: Option<KeptSession>,
 }
 
 /// The result of [`prepare`].
@@ -324,8 +333,8 @@ fn test_ready_host() -> ReadyHost {
         endpoint,
         tunnel: None,
         changed: false,
+        was_member: false,
         runtime_directory: PathBuf::new(),
-        kept_session: None,
     }
 }
 

@@ -11,7 +11,9 @@ use super::docker::install::{self, DockerAction, InstallAction};
 use super::ready::NODE_DOWN_AFTER;
 use super::ssh::session::{ScriptOutput, SshSession};
 use super::templates::with_variables;
-use super::{BootstrapError, BootstrapProgress, BootstrapSettings, OnBootstrapProgress, facts};
+use super::{
+    BootstrapError, BootstrapProgress, BootstrapSettings, DockerSource, OnBootstrapProgress, SharedLogins, facts,
+};
 use hoist_engine::wait::{Progress as Waiting, wait_until};
 use hoist_hosts::Host;
 use hoist_hosts::patch_status::{OfferedEngine, Package, PatchStatus};
@@ -67,6 +69,7 @@ impl HostAccess<'_> {
                     return Err(self.failure(CHECKING, &output));
                 }
                 (self.progress)(BootstrapProgress::Rebooting);
+                SharedLogins::current().expect_reboot(self.host).await;
                 self.wait_for_boot(None).await?
             }
         };
@@ -113,7 +116,15 @@ impl HostAccess<'_> {
             docker: DockerAction::Install,
             others: Vec::new(),
         };
-        install::install(&session, &self.host.name, &action, &settings, &survey, self.progress).await?;
+        install::install(
+            &session,
+            &action,
+            &settings,
+            &survey,
+            &DockerSource::default(),
+            self.progress,
+        )
+        .await?;
         self.request_restart().await
     }
 
@@ -139,6 +150,7 @@ impl HostAccess<'_> {
         let pause = NODE_DOWN_AFTER.as_secs().to_string();
         (session.run_with_variables(REBOOTING, REBOOT, &[("pause", &pause)])).await?;
         drop(session);
+        SharedLogins::current().expect_reboot(self.host).await;
         self.wait_for_boot(Some(boot)).await.map(drop)
     }
 

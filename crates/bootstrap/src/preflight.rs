@@ -3,6 +3,7 @@
 use serde_json::{Map, Value};
 
 use super::facts::HostSurvey;
+use super::ssh::tunnel::FORWARDING;
 use super::{Api, BootstrapError, BootstrapSettings, Sudo};
 use hoist_compose::model::nftables_excludes_swarm;
 use hoist_hosts::Host;
@@ -89,6 +90,23 @@ pub(super) fn check_firewall_backend(
         host: host.name.clone(),
         reason: format!("{place} sets the firewall backend `nftables`, with which Docker cannot join a Swarm cluster"),
         hint: format!("{fix}, and run the same command again"),
+    })
+}
+
+/// Refuses to close the engine's TCP socket if SSH cannot take its place.
+pub(super) fn check_forwarding(
+    host: &Host,
+    settings: &BootstrapSettings,
+    survey: &HostSurvey,
+) -> Result<(), BootstrapError> {
+    if settings.api != Api::Ssh || !survey.state.forbids_forwarding {
+        return Ok(());
+    }
+    Err(BootstrapError::Step {
+        host: host.name.clone(),
+        step: FORWARDING,
+        reason: "the settings of its sshd forbid it".to_owned(),
+        output: Vec::new(),
     })
 }
 

@@ -22,12 +22,11 @@ use super::docker::install::{DockerAction, install};
 use super::docker::verify_api::verify_api;
 use super::files::{ApplyMethod, FileChanges, HostFile, settings_before};
 use super::pki::{NodeTrust, TrustError, host_certificate};
-use super::ssh::kept_session::KeptSession;
 use super::ssh::session::{ScriptOutput, SshSession};
 use super::templates::render;
 use super::{
-    Api, BootstrapError, BootstrapProgress, BootstrapSettings, CertificateStore, Deferred, OnBootstrapProgress,
-    Prepared, ReadyHost,
+    Api, BootstrapError, BootstrapProgress, BootstrapSettings, CertificateStore, Deferred, DockerSource,
+    OnBootstrapProgress, Prepared, ReadyHost,
 };
 use hoist_engine::{Endpoint, labels};
 use hoist_hosts::Host;
@@ -64,9 +63,10 @@ pub fn bootstrap<'a>(
             settings,
             certificate_store,
             runtime_directory,
+            source: &DockerSource::default(),
             progress,
         };
-        bootstrap.carry_out(bootstrap.examine().await?).await
+        bootstrap.run().await
     })
 }
 
@@ -89,25 +89,40 @@ pub fn prepare<'a>(
             settings,
             certificate_store,
             runtime_directory,
+            source: &DockerSource::default(),
             progress,
         };
-        let work = bootstrap.examine().await?;
-        match work.why_it_stops().filter(|_| work.survey.state.in_cluster) {
-            Some(reason) => bootstrap.defer(work, reason).await.map(Prepared::Deferred),
-            None => bootstrap.carry_out(work).await.map(Prepared::Ready),
-        }
+        bootstrap.prepare().await
     })
 }
 
-struct Bootstrap<'a> {
-    host: &'a Host,
-    settings: &'a BootstrapSettings,
-    certificate_store: &'a CertificateStore,
-    runtime_directory: &'a Path,
-    progress: OnBootstrapProgress<'a>,
+/// The bootstrap of one host, for callers whose hosts share a [`DockerSource`].
+pub struct Bootstrap<'a> {
+    pub host: &'a Host,
+    pub settings: &'a BootstrapSettings,
+    pub certificate_store: &'a CertificateStore,
+    pub runtime_directory: &'a Path,
+    pub source: &'a DockerSource,
+    pub progress: OnBootstrapProgress<'a>,
 }
 
 impl Bootstrap<'_> {
+    /// Does the work of [`bootstrap`].
+    pub fn run(&self) -> BoxFuture<'_, Result<ReadyHost, BootstrapError>> {
+        Box::pin(async move { self.carry_out(self.examine().await?).await })
+    }
+
+    /// Does the work of [`prepare`].
+    pub fn prepare(&self) -> BoxFuture<'_, Result<Prepared, BootstrapError>> {
+        Box::pin(async move {
+            let work = self.examine().await?;
+            match work.why_it_stops().filter(|_| work.survey.state.in_cluster) {
+                Some(reason) => self.defer(work, reason).await.map(Prepared::Deferred),
+                None => self.carry_out(work).await.map(Prepared::Ready),
+            }
+        })
+    }
+
     /// Applies the changes and verifies the engine.
     async fn carry_out(&self, mut work: NeededChanges) -> Result<ReadyHost, BootstrapError> {
         let store = self.certificate_store;
@@ -147,15 +162,7 @@ impl Bootstrap<'_> {
             if let Some(note) = action.note() {
                 (self.progress)(BootstrapProgress::Notice(note));
             }
-            install(
-                &session,
-                &self.host.name,
-                &action,
-                self.settings,
-                &survey,
-                self.progress,
-            )
-            .await?;
+            install(&session, &action, self.settings, &survey, self.source, self.progress).await?;
             // On a bare host, the package starts the engine with the files that were written above.
             let was_installed = survey.facts.docker_version.is_some();
             let apply_method = match (survey.state.pending, was_installed) {
@@ -197,11 +204,7 @@ impl Bootstrap<'_> {
         let version = self.verify_api(&session, &endpoint, changed).await?;
         self.verify_first_container(&session, &survey, &endpoint, &version)
             .await?;
-        let ready = self.ready_host(survey, private_address, endpoint, None, changed, version)?;
-        Ok(ReadyHost {
-            kept_session: Some(KeptSession::new(session)),
-            ..ready
-        })
+        self.ready_host(survey, private_address, endpoint, None, changed, version)
     }
 
     /// Connects to the engine in its current state, without changing it.
@@ -215,7 +218,7 @@ impl Bootstrap<'_> {
             private_address,
             ..
         } = work;
-        let port = (survey.state.listen.as_deref()).and_then(|listen| listen.rsplit(':').next()?.parse::<u16>().ok());
+        let port = (survey.state.listen.first()).and_then(|listen| listen.rsplit(':').next()?.parse::<u16>().ok());
         let endpoint = match port {
             Some(port) if survey.state.has_tls() => (trust.identity.clone()).map(|identity| Endpoint::Tls {
                 address,
@@ -250,16 +253,6 @@ impl Bootstrap<'_> {
             Err(_) => None,
         };
         Ok(Deferred { reason, host })
-    }
-
-    async fn connect(&self) -> Result<SshSession, BootstrapError> {
-        (self.progress)(BootstrapProgress::WaitingForSsh { reason: None });
-        let on_try = |reason: &str| {
-            (self.progress)(BootstrapProgress::WaitingForSsh {
-                reason: Some(reason.to_string()),
-            });
-        };
-        SshSession::connect(self.host, self.runtime_directory, self.settings.ssh_timeout, &on_try).await
     }
 
     async fn write(&self, session: &SshSession, files: &FileChanges) -> Result<(), BootstrapError> {

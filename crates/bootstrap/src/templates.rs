@@ -204,7 +204,7 @@ mod tests {
                     superfluous => [HOSTILE], new_key => docker,
                     sockets => ["docker.socket", HOSTILE],
                     user => HOSTILE, restart => HOSTILE, reload => HOSTILE, pause => HOSTILE, port => HOSTILE,
-                    source => branch, version => HOSTILE, attempt => HOSTILE,
+                    source => branch, version => HOSTILE, attempt => HOSTILE, agreed => HOSTILE, only_print => false,
                     docker, repair, record => HOSTILE,
                     others => if repair { vec![] } else { vec![HOSTILE, "apparmor"] },
                 };
@@ -283,11 +283,11 @@ mod tests {
 
     #[test]
     fn socket_unit_warns_about_missing_authentication() {
-        let tls = render("docker-tcp.socket", context! { tls => true, listen => "2376" }).unwrap();
+        let tls = render("docker-tcp.socket", context! { tls => true, listen => vec!["2376"] }).unwrap();
         assert!(tls.contains("\nListenStream=2376\n") && !tls.contains("WITHOUT"));
         let plain = render(
             "docker-tcp.socket",
-            context! { tls => false, listen => "10.0.0.5:2375" },
+            context! { tls => false, listen => vec!["10.0.0.5:2375"] },
         )
         .unwrap();
         assert!(plain.contains("\nListenStream=10.0.0.5:2375\n") && plain.contains("WITHOUT ANY AUTHENTICATION"));

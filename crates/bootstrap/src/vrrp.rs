@@ -48,7 +48,7 @@ fn short_digest(text: &str) -> String {
     hex::encode(&Sha256::digest(text)[..4])
 }
 
-/// One host. Each method logs in anew, because an idle login ends, and fails if its script does.
+/// One host. Each method fails if its script does.
 #[derive(Clone, Copy)]
 pub struct Member<'a> {
     host: &'a Host,

@@ -18,7 +18,7 @@ use indexmap::IndexMap;
 use super::findings::Findings;
 use super::model::{
     Cidr, DockerApi, DockerInstall, DockerSettings, Firewall, GroupProvider, HostGroup, HostOrder, HostUpdates,
-    ImagePruning, LocalHosts, Openstack, Pool, ZONE_LABEL,
+    ImagePruning, LocalHosts, Openstack, Pool, Protocol, ZONE_LABEL,
 };
 use super::names;
 use super::paths::Base;
@@ -325,7 +325,7 @@ fn firewall(pool: &Node, findings: &mut Findings) -> Firewall {
             Some(hint.to_owned()),
         );
     }
-    for key in ["allow", "publish_to"] {
+    for key in ["allow", "publish_to", "open_ports"] {
         if let Some(node) = pool.get(key).filter(|_| enabled.is_none()) {
             let hint = "set `firewall: true` in `x-pool`".to_owned();
             findings.error_hint(
@@ -339,8 +339,30 @@ fn firewall(pool: &Node, findings: &mut Findings) -> Firewall {
         enabled: enabled.map(Node::is_true),
         allow: cidrs(pool, "allow", findings).unwrap_or_default(),
         publish_to: cidrs(pool, "publish_to", findings),
+        open_ports: open_ports(pool, findings),
         metadata_access: pool.get("metadata_access").is_some_and(Node::is_true),
     }
+}
+
+fn open_ports(pool: &Node, findings: &mut Findings) -> Vec<(u16, Protocol)> {
+    let mut ports = Vec::new();
+    for node in pool.get("open_ports").and_then(Node::as_list).unwrap_or_default() {
+        let Some(text) = node.as_text() else { continue };
+        let parsed = text.split_once('/').and_then(|(port, name)| {
+            let protocol = [Protocol::Tcp, Protocol::Udp]
+                .into_iter()
+                .find(|own| own.as_str() == name)?;
+            Some((port.parse::<std::num::NonZeroU16>().ok()?.get(), protocol))
+        });
+        match parsed {
+            Some(port) => ports.push(port),
+            None => findings.error(
+                format!("`open_ports` must have a port and `tcp` or `udp`, such as `51820/udp`, not `{text}`"),
+                &node.place,
+            ),
+        }
+    }
+    ports
 }
 
 pub(crate) fn cidrs(settings: &Node, key: &str, findings: &mut Findings) -> Option<Vec<Cidr>> {

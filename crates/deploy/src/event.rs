@@ -290,6 +290,16 @@ impl Events {
         hoist_hosts::Warn::new(move |message| events.warn(message))
     }
 
+    /// Does the same as [`Self::warnings`] for a holder that outlives the reader.
+    pub(crate) fn warnings_while_read(&self) -> hoist_hosts::Warn {
+        let reader = Arc::downgrade(&self.reader);
+        hoist_hosts::Warn::new(move |message| {
+            if let Some(reader) = reader.upgrade() {
+                reader(Event::Warning { message, hint: None });
+            }
+        })
+    }
+
     /// Creates a handle for this reader.
     pub fn new(reader: impl Fn(Event) + Send + Sync + 'static) -> Self {
         Events {

@@ -120,8 +120,12 @@ impl<'a> Command<'a> {
         self,
         run: &mut Run<'_>,
         planner: &P,
-        survey: prepare::Survey,
+        mut survey: prepare::Survey,
     ) -> Result<Next<P>, DeployError> {
+        if let (Some(pool), Hosts::AsInFile(_)) = (&mut survey.pool, planner.hosts(self.project)) {
+            let checking = Box::pin(pool::firewall::health::add_unready(self.project, self.operator, pool));
+            self.operator.unless_interrupted("the hosts", checking).await?;
+        }
         run.locks_late = self.may_lock_late(planner, &survey);
         let pool = match &survey.pool {
             Some(pool) => pool.as_it_is(),

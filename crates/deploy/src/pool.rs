@@ -6,7 +6,8 @@
 #[doc(hidden)]
 pub mod address;
 mod engines;
-pub(crate) mod firewall;
+#[doc(hidden)]
+pub mod firewall;
 pub(crate) mod host_data;
 pub mod lost_data;
 pub(crate) mod machines;

@@ -15,7 +15,9 @@ use super::{
     CreateProgress, Host, HostChanges, HostError, HostKey, HostRequest, Login, OnChange, OnProviderProgress, Provider,
     ProviderKind, ResourceChange, Warn,
 };
+use hoist_compose::Project;
 use hoist_compose::model::{GroupProvider, HostGroup, Pool, SshHost};
+use hoist_engine::observation::ObservedNode;
 pub use known_machine::KnownMachine;
 
 /// How to handle a machine whose host key is neither in the file nor in `known_hosts`.
@@ -70,6 +72,26 @@ impl SshProvider {
         }
         SshProvider { hosts }
     }
+}
+
+/// Returns the host of a node whose group the file lacks. Parts of its login that the node has not
+/// recorded are those of the file's first machine.
+#[doc(hidden)]
+pub fn of_node(node: &ObservedNode, project: &Project, unknown: &UnknownHostKeys) -> Option<Host> {
+    let machine = KnownMachine::of_node(node)?;
+    let first = project.hosts.values().find_map(|group| match &group.provider {
+        GroupProvider::Ssh(entries) => entries.first(),
+        _ => None,
+    });
+    let (pool, entry) = (&project.pool.name, machine.entry(first));
+    Some(host(
+        node.host_name(),
+        &machine.group,
+        pool,
+        &BTreeMap::new(),
+        &entry,
+        unknown,
+    ))
 }
 
 /// Returns the jump host that `bastion` names.

@@ -19,6 +19,7 @@ use std::collections::BTreeSet;
 
 pub use confirmation::Confirmation;
 use examination::{Examination, Replica};
+use hoist_deploy::pool::firewall::health::RESTART_ENGINE;
 use hoist_engine::labels;
 use hoist_engine::observation::ObservedService;
 pub use hoist_plan::problem::Severity;
@@ -34,6 +35,7 @@ pub enum Check {
     Disk,
     Inodes,
     Memory,
+    Firewall,
     Port,
     Mtu,
     Quorum,
@@ -58,6 +60,7 @@ impl Check {
             Check::Disk => "disk",
             Check::Inodes => "inodes",
             Check::Memory => "memory",
+            Check::Firewall => "firewall",
             Check::Port => "port",
             Check::Mtu => "mtu",
             Check::Quorum => "quorum",
@@ -181,6 +184,15 @@ pub fn diagnose(examined: &Examination) -> Vec<Finding> {
                 .map(|one| Finding::new(one.severity, check, &one.subject, one.cause, one.command)),
         );
     }
+    for problem in examined.firewall_problems.iter().cloned() {
+        let (host, needs_restart) = (&problem.subject, problem.command == RESTART_ENGINE);
+        let finding = Finding::new(problem.severity, Check::Firewall, host, problem.cause, problem.command);
+        findings.push(if needs_restart {
+            finding.with_evidence(["encryption"]).by_engine_restart(host)
+        } else {
+            finding
+        });
+    }
     findings.extend(examined.data_unchecked.iter().map(|reason| {
         let cause = format!("cannot check whether data is lost: {reason}");
         Finding::new(Severity::Unknown, Check::Data, "pool", cause, "hoist doctor".to_owned())
@@ -216,7 +228,10 @@ fn sort(findings: &mut [Finding]) {
 /// hosts, or the network between them, are broken.
 pub fn cure(findings: &[Finding]) -> Result<Option<&Cure>, &Finding> {
     let cures = findings.iter().filter_map(|finding| finding.cure.as_ref());
-    let Some(cure) = cures.min_by_key(|cure| matches!(cure, Cure::RestartEngine(_))) else {
+    // Lost rules make the networks fail, and no restart of a service brings them back.
+    let mut of_rules = findings.iter().filter(|finding| finding.check == Check::Firewall);
+    let of_rules = of_rules.find_map(|finding| finding.cure.as_ref());
+    let Some(cure) = of_rules.or_else(|| cures.min_by_key(|cure| matches!(cure, Cure::RestartEngine(_)))) else {
         return Ok(None);
     };
     let blocks = |finding: &&Finding| match finding.check {
@@ -224,7 +239,7 @@ pub fn cure(findings: &[Finding]) -> Result<Option<&Cure>, &Finding> {
         Check::Certificate | Check::Clock | Check::Disk | Check::Inodes | Check::Memory | Check::Mtu => {
             finding.severity == Severity::Error
         }
-        Check::Overlay | Check::Dns | Check::VirtualIp | Check::Ingress => false,
+        Check::Firewall | Check::Overlay | Check::Dns | Check::VirtualIp | Check::Ingress => false,
         Check::Data | Check::Task | Check::Engine | Check::Updates | Check::Logs | Check::Orphan => false,
     };
     findings.iter().find(blocks).map_or(Ok(Some(cure)), Err)

@@ -126,12 +126,16 @@ fn state_is_private(pool: &Pool) {
 
 fn outsider_and_container_are_kept_out(pool: &Pool) {
     let address = &pool.machines[0].login.address;
-    assert_eq!(pool.open_ports(0), PORTS);
-    assert!(pool.container_reaches(METADATA, 80) && pool.container_reaches(address, 2377));
+    assert_eq!(pool.open_ports(0), [22, 2376, 8080]);
+    assert!(pool.container_reaches(METADATA, 80) && pool.container_reaches(address, 2376));
     pool.write(1, &pool.closed);
     pool.project.hoist(&["up"]);
     assert_eq!(pool.open_ports(0), [0; 0]);
-    assert!(!pool.container_reaches(METADATA, 80) && !pool.container_reaches(address, 2377));
+    assert!(
+        !pool.container_reaches(METADATA, 80)
+            && !pool.container_reaches(address, 2376)
+            && !pool.container_reaches(address, 2377)
+    );
     assert!(pool.container_reaches(&inside(&pool.outsider, "hostname -i"), 80));
     get(&format!("{address}:8080"), "/hostname").unwrap();
     assert!(pool.project.hoist(&["plan"]).contains("nothing to do"));
@@ -163,7 +167,10 @@ fn former_host_cannot_return(pool: &Pool) {
     pool.project.hoist(&["hosts", "rm", "site-2"]);
     connect().exits(124);
     assert!(tokens().iter().all(|token| !known.contains(token)));
-    assert!(!inside(&second.id, "nft list tables").contains("hoist"));
+    wait_for("the end of the rules", Duration::from_secs(20), || {
+        let tables = inside(&second.id, "nft list tables");
+        (!tables.contains("hoist")).then_some(()).ok_or(tables)
+    });
 }
 
 fn rules_survive_a_reboot_and_go_only_on_request(pool: &Pool) {

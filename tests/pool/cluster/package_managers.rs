@@ -193,5 +193,6 @@ fn dockers_repository_is_preferred(mut host: PackageHost, engine: &str) {
         &host.id,
         &format!("dpkg --purge {engine}; rpm --erase {engine}; ! command -v dockerd"),
     );
+    inside(&host.id, "touch /srv/slow");
     host.installs(Install::Auto, None, "29.1.3 docker-ce");
 }

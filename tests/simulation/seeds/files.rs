@@ -125,7 +125,7 @@ impl File {
         };
         format!(
             "x-hosts: {{lab: {{ssh: [{}]}}}}
-x-pool: {{name: lab, managers: 3, encrypt: false, docker: {{api: insecure-tcp}}}}
+x-pool: {{name: lab, managers: 3, encrypt: false, firewall: false, docker: {{api: insecure-tcp}}}}
 {services}",
             machines.join(", ")
         )

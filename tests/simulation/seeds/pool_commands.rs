@@ -37,7 +37,7 @@ pub fn inject(pool: &VirtualPool, faults: &[(&'static str, Fault)]) {
 fn only_manager_is_asked_again_after_a_broken_answer() {
     let file = File::Text(
         "x-hosts: {lab: {ssh: [{host: 192.0.2.1, private_address: 192.0.2.1}]}}
-x-pool: {name: lab, encrypt: false, docker: {api: insecure-tcp}}
+x-pool: {name: lab, encrypt: false, firewall: false, docker: {api: insecure-tcp}}
 services: {web: {image: nginx}}",
     );
     prepare(&Snapshot::of_new_cluster(&HOSTS[..1]), async |pool| {

@@ -48,6 +48,14 @@ struct RecordedScenario {
     calls: Vec<Value>,
 }
 
+/// Returns a recorded file for these engines, whose hosts have no SSH to get rules.
+fn without_firewall(file: &str) -> File {
+    File::Text(
+        file.replace("encrypt: false, docker", "encrypt: false, firewall: false, docker")
+            .leak(),
+    )
+}
+
 impl Recording {
     /// Reads the recordings, the oldest first.
     pub fn all() -> Vec<Recording> {
@@ -70,7 +78,7 @@ impl Recording {
 
     /// Returns the Compose file of [`Recording::pool`].
     pub fn file(&self) -> File {
-        File::Text(self.file.clone().leak())
+        without_firewall(&self.file)
     }
 
     /// Returns the state directory that belongs to [`Recording::pool`].
@@ -88,7 +96,7 @@ impl Recording {
     fn check(&self, recorded: &RecordedScenario, before: &Snapshot, after: &Objects, sent: usize) {
         let (scenario, state) = (recorded.scenario, self.state_directory());
         let (_, command) = scenario.commands(HOSTS[self.host]).pop().unwrap();
-        let file = File::Text(recorded.file.clone().leak());
+        let file = without_firewall(&recorded.file);
         let context = format!("{scenario:?} after {sent} of {} calls", recorded.calls.len());
         println!("{context}");
         prepare(before, async |pool| {

@@ -139,7 +139,7 @@ fn overview_has_a_thousand_replicas_on_fifty_hosts() {
         replicas: replicas.clone(),
         no_deps: false,
     };
-    let settings = "x-pool: {name: lab, managers: 3, encrypt: false, docker: {api: insecure-tcp}}
+    let settings = "x-pool: {name: lab, managers: 3, encrypt: false, firewall: false, docker: {api: insecure-tcp}}
 networks: {default: {ipam: {config: [{subnet: 172.30.0.0/20}]}}}";
     let file =
         File::Text(format!("x-hosts: {{lab: {{ssh: [{addresses}]}}}}\n{settings}\nservices: {{{services}}}").leak());

@@ -58,8 +58,6 @@ pub(crate) async fn verify(
         return Ok(());
     }
     progress(BootstrapProgress::StartingFirstContainer);
-    // The test may take longer than OpenSSH keeps an idle connection open.
-    let _occupant = session.occupy().await?;
     let notices = run(engine, &survey.facts).await.map_err(|failure| match failure {
         RunFailure::Refused(reason) => BootstrapError::FirstContainer {
             host: host.to_string(),

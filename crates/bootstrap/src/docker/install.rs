@@ -9,6 +9,7 @@ use globset::Glob;
 use minijinja::context;
 
 use super::security_modules::missing_packages;
+use super::source::DockerSource;
 use crate::facts::HostSurvey;
 use crate::ssh::session::{ScriptOutput, SshSession};
 use crate::templates::render;
@@ -113,18 +114,51 @@ fn docker_action(settings: &BootstrapSettings, survey: &HostSurvey) -> Result<Do
 /// [`BootstrapError::Install`] with the package manager's reason and its last lines.
 pub(crate) async fn install(
     session: &SshSession,
-    host: &str,
     action: &InstallAction,
     settings: &BootstrapSettings,
     survey: &HostSurvey,
+    source: &DockerSource,
     progress: OnBootstrapProgress<'_>,
 ) -> Result<(), BootstrapError> {
     let Some(manager) = survey.facts.package_manager.as_deref().filter(|_| !action.is_nothing()) else {
         return Ok(());
     };
+    let run = |choice| {
+        run_attempts(session, progress, move |attempt| {
+            script(manager, action, settings, choice, attempt)
+        })
+    };
+    // zypper has only the distribution's package, and an installed engine keeps its source.
+    let is_free = settings.install == Install::Auto && manager != "zypper" && survey.facts.docker_version.is_none();
+    if !is_free {
+        return run(Choice::Own).await.map(drop);
+    }
+    let ask = async {
+        let is_dockers = run(Choice::OnlyPrint).await?.stdout.contains("source=docker-ce");
+        Ok(if is_dockers { Install::DockerCe } else { Install::Distro })
+    };
+    run(Choice::Agreed(source.agree(ask).await?)).await.map(drop)
+}
+
+/// How the script chooses the source with `install: auto`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Choice {
+    Own,
+    /// It prints its choice, and installs no engine.
+    OnlyPrint,
+    Agreed(Install),
+}
+
+/// Runs the script of each attempt until one succeeds.
+async fn run_attempts(
+    session: &SshSession,
+    progress: OnBootstrapProgress<'_>,
+    script: impl Fn(u32) -> Result<String, minijinja::Error>,
+) -> Result<ScriptOutput, BootstrapError> {
+    let host = session.host();
     for attempt in 1.. {
         progress(BootstrapProgress::InstallingDocker { attempt });
-        let script = script(manager, action, settings, attempt).map_err(|error| BootstrapError::Step {
+        let script = script(attempt).map_err(|error| BootstrapError::Step {
             host: host.to_string(),
             step: STEP,
             reason: error.to_string(),
@@ -132,7 +166,7 @@ pub(crate) async fn install(
         })?;
         let output = session.run_as_root(STEP, &script).await?;
         if output.success() {
-            return Ok(());
+            return Ok(output);
         }
         match PAUSES.get(attempt as usize - 1) {
             Some(pause) if output.status != Some(NEVER) => tokio::time::sleep(*pause).await,
@@ -163,7 +197,7 @@ pub fn install_script(manager: &str, settings: &BootstrapSettings) -> Option<Str
         others: Vec::new(),
     };
     // A first attempt would trust the package lists of a cached layer.
-    let render = || script(manager, &action, settings, 2).ok();
+    let render = || script(manager, &action, settings, Choice::Own, 2).ok();
     (settings.install != Install::Never).then(render)?
 }
 
@@ -171,6 +205,7 @@ fn script(
     manager: &str,
     action: &InstallAction,
     settings: &BootstrapSettings,
+    choice: Choice,
     attempt: u32,
 ) -> Result<String, minijinja::Error> {
     let values = context! {
@@ -180,6 +215,8 @@ fn script(
             Install::DockerCe => "docker-ce",
         },
         version => settings.version.as_deref().unwrap_or_default(),
+        agreed => if let Choice::Agreed(source) = choice { source.as_str() } else { "" },
+        only_print => choice == Choice::OnlyPrint,
         attempt,
         docker => action.docker == DockerAction::Install,
         repair => action.docker == DockerAction::Repair,
@@ -296,6 +333,7 @@ mod tests {
     fn installing_lines(manager: &str, docker: bool, others: &[&'static str]) -> String {
         let values = context! {
             source => "auto", version => "", attempt => 1, docker, repair => false, others => others.to_vec(),
+            agreed => "", only_print => false,
         };
         let script = render(&format!("install-docker.{manager}.sh"), values).unwrap();
         let joined = script.replace("\\\n", "");

@@ -1,6 +1,6 @@
 //! Restarts a host's engine without changing its settings.
 
-use crate::{BootstrapError, ReadyHost};
+use crate::{BootstrapError, ReadyHost, SshSession};
 use hoist_engine::{EngineError, RetryPolicy, labels, retry};
 
 const STEP: &str = "restarting Docker";
@@ -36,7 +36,7 @@ pub(crate) async fn restart_unused_engine(ready: &ReadyHost, joined_now: bool) -
     if others.filter(|container| container.state == "running").count() > 0 {
         return Ok(false);
     }
-    let session = ready.session(SSH_TIMEOUT).await?;
+    let session = SshSession::connect(&ready.host, &ready.runtime_directory, SSH_TIMEOUT, &|_| ()).await?;
     session.run_as_root_to_success(STEP, RESTART).await?;
     Ok(true)
 }

@@ -39,7 +39,7 @@ pub async fn stored_state(
 /// Does the same as [`stored_state`] over the connection of the bootstrap.
 pub(super) async fn stored_state_of(ready: &ReadyHost) -> Result<Option<StoredState>, BootstrapError> {
     let script = with_root(&ready.host, &ready.engine, READING, CLUSTER_STATE, &[]).await?;
-    let session = ready.session(SSH_LIMIT).await?;
+    let session = SshSession::connect(&ready.host, &ready.runtime_directory, SSH_LIMIT, &|_| ()).await?;
     Ok(read(&session.run_as_root_to_success(READING, &script).await?.stdout))
 }
 

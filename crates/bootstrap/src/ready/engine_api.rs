@@ -13,6 +13,7 @@ use crate::facts::HostSurvey;
 use crate::pki::TrustError;
 use crate::ssh::reach::new_engine;
 use crate::ssh::session::SshSession;
+use crate::ssh::tunnel::FORWARDING;
 use crate::templates::CLOSE_API;
 use crate::{BootstrapError, BootstrapProgress, ReadyHost, Tunnel, applied_settings};
 use hoist_engine::{Endpoint, RetryPolicy, retry, tls};
@@ -99,7 +100,7 @@ impl Bootstrap<'_> {
     ) -> Result<ReadyHost, BootstrapError> {
         // The groups of a login session never change, so a new group needs a new connection.
         let session = if self.new_group_member(&survey).is_some() {
-            self.connect().await?
+            SshSession::connect_anew(self.host, self.runtime_directory, self.settings.ssh_timeout, &|_| ()).await?
         } else {
             session
         };
@@ -113,11 +114,12 @@ impl Bootstrap<'_> {
                     .await?;
                 self.ready_host(survey, private_address, endpoint, Some(tunnel), changed, version)
             }
-            Err(VerifyError::Unreachable(reason) | VerifyError::WrongEngine(reason)) => {
-                let reason =
-                    format!("{reason}; sshd must allow stream local forwarding (`AllowStreamLocalForwarding`)");
-                Err(self.failed(VERIFYING, reason, Vec::new()))
-            }
+            Err(VerifyError::Unreachable(reason) | VerifyError::WrongEngine(reason)) => Err(BootstrapError::Step {
+                host: self.host.name.clone(),
+                step: FORWARDING,
+                reason,
+                output: Vec::new(),
+            }),
             Err(VerifyError::Open) => Err(self.failed(
                 VERIFYING,
                 "it accepts connections without a certificate".to_string(),
@@ -164,8 +166,8 @@ impl Bootstrap<'_> {
             tunnel,
             bootstrap_labels: applied_settings::node_labels(self.host, self.settings),
             changed: false,
+            was_member: survey.state.in_cluster,
             runtime_directory: self.runtime_directory.to_path_buf(),
-            kept_session: None,
         })
     }
 }

@@ -1,16 +1,19 @@
 //! Decides which changes a host needs before its engine is ready. Changes nothing.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use super::{Bootstrap, WRITING};
+use crate::docker::api_addresses;
 use crate::docker::install::{DockerAction, InstallAction, install_action};
 use crate::facts::{HostSurvey, survey};
-use crate::files::{ApplyMethod, FileChanges, FilesError, management_address, needed};
+use crate::files::{ApplyMethod, FileChanges, FilesError, needed};
 use crate::pki::{Certificate, HostTrust, Trust, TrustError, host_certificate};
-use crate::preflight::{check_firewall_backend, firewall_note, preflight};
+use crate::preflight::{check_firewall_backend, check_forwarding, firewall_note, preflight};
 use crate::ssh::options::real_address;
+use crate::ssh::reach::api_answers;
 use crate::ssh::session::SshSession;
-use crate::{Api, BootstrapError, BootstrapProgress, Sudo};
+use crate::{Api, BootstrapError, BootstrapProgress, Sudo, first_boot};
 
 /// The changes that a host needs, and the data that they were derived from.
 pub(super) struct NeededChanges {
@@ -54,10 +57,13 @@ impl NeededChanges {
 impl Bootstrap<'_> {
     /// Inspects the host and decides which changes it needs. Changes nothing.
     pub(super) async fn examine(&self) -> Result<NeededChanges, BootstrapError> {
-        let session = self.connect().await?;
+        (self.progress)(BootstrapProgress::WaitingForSsh { reason: None });
+        let timeout = self.settings.ssh_timeout;
+        let session = first_boot::connect(self.host, self.runtime_directory, timeout, self.progress).await?;
         let survey = survey(&session, &self.host.name, self.progress).await?;
         preflight(self.host, &survey)?;
         check_firewall_backend(self.host, self.settings, &survey)?;
+        check_forwarding(self.host, self.settings, &survey)?;
         let report = HostTrust::read(&session).await?;
         let trust = self.trust_for(&report).map_err(|error| self.untrusted(error))?;
         let action = install_action(self.settings, &survey).map_err(|reason| self.unsupported(reason))?;
@@ -66,12 +72,31 @@ impl Bootstrap<'_> {
 
         let tls = self.settings.api == Api::Tls;
         let ca = tls.then_some(trust.record().ca.certificate.pem.as_str());
-        let listen = management_address(&survey.state, &address).filter(|_| tls);
-        let listen = listen.map_or_else(|| private_address.clone(), |address| address.to_string());
-        let mut files = needed(self.settings, &survey, ca, &listen).map_err(|refusal| self.refused(refusal))?;
         let names = self.names(&address);
         let certificate = host_certificate::usable(&report, &trust, &names).filter(|_| tls);
-        files.new_key = tls && certificate.is_none();
+        let files_for = |listen: &[IpAddr]| {
+            let mut listen = Vec::from_iter(listen.iter().map(IpAddr::to_string));
+            if listen.is_empty() {
+                listen.push(private_address.clone());
+            }
+            let mut files = needed(self.settings, &survey, ca, &listen).map_err(|refusal| self.refused(refusal))?;
+            files.new_key = tls && certificate.is_none();
+            Ok::<_, BootstrapError>(files)
+        };
+        let mut listen = if tls {
+            api_addresses::kept(&survey, &address)
+        } else {
+            Vec::new()
+        };
+        let mut files = files_for(&listen)?;
+        if let Some(other) = api_addresses::of_other_version(&survey, &listen, &resolve(&address).await) {
+            // Another address needs a restart, and is no reason for one as long as this machine gets through.
+            let restarts = action.docker != DockerAction::Nothing || files.apply_method() == ApplyMethod::Restart;
+            if restarts || !api_answers(self.host, self.settings).await {
+                listen.push(other);
+                files = files_for(&listen)?;
+            }
+        }
         if files.new_key {
             // Fail before the host is drained.
             (self.certificate_store.signing_ca(trust.record())).map_err(|error| self.untrusted(error))?;
@@ -181,4 +206,11 @@ impl Bootstrap<'_> {
             reason,
         }
     }
+}
+
+/// Returns the addresses of a name. Behind a jump host, this machine may know none.
+async fn resolve(name: &str) -> Vec<IpAddr> {
+    let found = tokio::net::lookup_host((name, 0)).await;
+    let found = found.inspect_err(|error| tracing::debug!(name, %error, "the name does not resolve"));
+    found.into_iter().flatten().map(|address| address.ip()).collect()
 }

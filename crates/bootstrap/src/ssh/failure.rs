@@ -8,6 +8,11 @@ use std::time::Duration;
 use crate::BootstrapError;
 use hoist_hosts::Host;
 
+/// Parts of reasons that have a hint of their own.
+pub(crate) const LIMITED: &str = "a limit on logins, such as `ufw limit ssh`";
+pub(crate) const UNAPPROVED: &str = "the host has answered, but the login did not end";
+pub(crate) const TOO_MANY_KEYS: &str = "Too many authentication failures";
+
 /// Why one connection attempt failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ConnectFailure {
@@ -17,8 +22,12 @@ pub(crate) struct ConnectFailure {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FailureKind {
-    /// Refused, reset, unreachable, timed out or still booting. A retry may succeed.
+    /// Reset, unreachable, timed out or still booting. A retry may succeed.
     NoAnswer,
+    /// sshd does not listen yet, or a firewall rejects the connection.
+    Refused,
+    /// The host has answered, but the login did not end.
+    Unapproved,
     /// The name does not resolve. A new name may not be published yet; a wrong one never resolves.
     NameUnknown,
     LoginRefused,
@@ -30,13 +39,38 @@ pub(crate) enum FailureKind {
 }
 
 impl ConnectFailure {
+    pub fn unapproved(seconds: u64) -> ConnectFailure {
+        ConnectFailure {
+            kind: FailureKind::Unapproved,
+            reason: format!("{UNAPPROVED} within {seconds} s"),
+        }
+    }
+
+    /// Adds the likely cause to a refused connection.
+    pub fn limited(self, has_answered: bool) -> ConnectFailure {
+        let cause = if has_answered {
+            "it has answered before, so the likely cause is"
+        } else {
+            "either sshd does not run, or the cause is"
+        };
+        ConnectFailure {
+            reason: format!("{}; {cause} {LIMITED}, and Hoist leaves it alone for 30 s", self.reason),
+            ..self
+        }
+    }
+
     pub fn into_error(self, host: &Host, waited: Duration) -> BootstrapError {
         let (host, address, reason) = (host.name.clone(), host.login.address.clone(), self.reason);
         match self.kind {
-            FailureKind::NoAnswer | FailureKind::NameUnknown | FailureKind::Hopeless => BootstrapError::NoSsh {
+            FailureKind::NoAnswer
+            | FailureKind::Refused
+            | FailureKind::NameUnknown
+            | FailureKind::Unapproved
+            | FailureKind::Hopeless => BootstrapError::NoSsh {
                 host,
                 address,
-                seconds: (self.kind != FailureKind::Hopeless).then_some(waited.as_secs()),
+                seconds: (!matches!(self.kind, FailureKind::Unapproved | FailureKind::Hopeless))
+                    .then_some(waited.as_secs()),
                 reason,
             },
             FailureKind::LoginRefused => BootstrapError::LoginRefused { host, address, reason },
@@ -49,6 +83,7 @@ impl ConnectFailure {
 /// Classifies the log of a failed `ssh`. `pinned` means that Hoist knows the host's key, so any
 /// other key counts as a changed one.
 pub(crate) fn classify(log: &str, pinned: bool) -> ConnectFailure {
+    let log = &without_debugging(log);
     let logged = |words: &str| log.contains(words);
     let kind = if logged("REMOTE HOST IDENTIFICATION HAS CHANGED") {
         FailureKind::ChangedHostKey
@@ -60,8 +95,10 @@ pub(crate) fn classify(log: &str, pinned: bool) -> ConnectFailure {
         }
     } else if logged("System is booting up") || logged("System is going down") {
         FailureKind::NoAnswer
-    } else if logged("Permission denied (") || logged("Too many authentication failures") {
+    } else if logged("Permission denied (") || logged(TOO_MANY_KEYS) {
         FailureKind::LoginRefused
+    } else if logged("Connection refused") {
+        FailureKind::Refused
     } else if logged("Could not resolve hostname") {
         FailureKind::NameUnknown
     } else if logged("Bad configuration option") || logged("Bad owner or permissions") || logged("terminating, ") {
@@ -75,6 +112,12 @@ pub(crate) fn classify(log: &str, pinned: bool) -> ConnectFailure {
     }
 }
 
+/// Removes the lines that only the log level `DEBUG1` has.
+fn without_debugging(log: &str) -> String {
+    let is_debugging = |line: &&str| line.starts_with("debug1: ") || line.starts_with("OpenSSH_");
+    Vec::from_iter(log.lines().filter(|line| !is_debugging(line))).join("\n")
+}
+
 /// Returns the most informative line of the log, without the box of `@` that OpenSSH draws around
 /// warnings.
 fn reason(log: &str, kind: FailureKind) -> String {
@@ -85,7 +128,7 @@ fn reason(log: &str, kind: FailureKind) -> String {
     };
     let key_line = lines().find(|line| line.contains("host key is known for") || line.starts_with("Offending"));
     let missing_identity = lines().find(|line| line.contains("no such identity") || line.contains("UNPROTECTED"));
-    let last = lines().next_back();
+    let last = (lines().find(|line| line.contains(TOO_MANY_KEYS))).or(lines().next_back());
     let line = match (kind, key_line, missing_identity, last) {
         (FailureKind::UnknownHostKey | FailureKind::ChangedHostKey, Some(line), ..) => line.to_string(),
         (FailureKind::LoginRefused, _, Some(identity), Some(last)) => format!("{last} ({identity})"),
@@ -107,7 +150,7 @@ mod tests {
     fn ssh_failures_are_classified_by_message() {
         assert_eq!(
             kind("ssh: connect to host 10.0.0.1 port 22: Connection refused\n"),
-            FailureKind::NoAnswer
+            FailureKind::Refused
         );
         assert_eq!(
             kind("kex_exchange_identification: Connection closed by remote host\n"),

@@ -3,6 +3,9 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::net::TcpStream;
 
 use super::options::real_address;
 use super::session::SshSession;
@@ -55,6 +58,18 @@ pub async fn reach(
             None => Ok(None),
         },
     }
+}
+
+/// Tries the port of the Docker API. SSH may arrive from another address, that of a jump host.
+pub(crate) async fn api_answers(host: &Host, settings: &BootstrapSettings) -> bool {
+    if settings.api == Api::Ssh {
+        return false;
+    }
+    let connected = TcpStream::connect((real_address(host).await, settings.port));
+    matches!(
+        tokio::time::timeout(Duration::from_secs(10), connected).await,
+        Ok(Ok(_))
+    )
 }
 
 pub(crate) fn new_engine(host: &Host, endpoint: &Endpoint) -> Result<Engine, BootstrapError> {

@@ -17,7 +17,7 @@ const END: &str = ".";
 /// The most bytes of one answer. A compromised host must not exhaust the memory of this machine.
 const LONGEST_ANSWER: u64 = 64 << 20;
 
-/// A shell that runs as root. Dropping it ends the shell and closes the connection.
+/// A shell that runs as root. Dropping it ends the shell.
 pub struct RootShell {
     input: ChildStdin,
     output: BufReader<ChildStdout>,

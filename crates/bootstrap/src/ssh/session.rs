@@ -1,38 +1,29 @@
-//! Opens one multiplexed SSH connection per host and runs scripts over it.
+//! Connects to a host and runs scripts over the connection.
 //!
 //! Host keys are always checked. Scripts are sent through stdin, so the secrets in them never
 //! appear in a process's arguments.
-//!
-//! Hoist starts the SSH master process itself. The `openssh` crate cannot set `HostKeyAlias`, and
-//! it leaves its `ssh` process running if the caller cancels. The crate only handles the sessions
-//! over the master.
 
 pub mod in_memory;
 
-use std::os::unix::fs::PermissionsExt;
-use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::TryFutureExt;
-use tempfile::TempDir;
 use tokio::io::AsyncWriteExt;
-use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tracing::Instrument;
 
-use super::failure::{ConnectFailure, FailureKind, classify};
-use super::options::{jump_options, login_options, pinned_key, write_known_hosts};
+use super::connection::{Connection, Transport};
+use super::failure::{ConnectFailure, FailureKind};
+use super::logins::{Reuse, SharedLogins};
+use super::master::Master;
 use crate::BootstrapError;
 use crate::templates::with_variables;
 use hoist_engine::error::cause_chain;
 use hoist_engine::{RetryPolicy, retry};
-use hoist_hosts::{Host, HostKey, Jump, ProviderKind};
+use hoist_hosts::{Host, Jump, ProviderKind};
 
-/// Maximum number of parallel sessions. By default, sshd allows ten per connection (`MaxSessions`);
-/// forwarded channels do not count.
-const SESSIONS: usize = 8;
 /// Retries of the connection. Only the caller's timeout limits their number.
 const ATTEMPTS: RetryPolicy = RetryPolicy {
     first: Duration::from_millis(300),
@@ -45,37 +36,17 @@ const TRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to retry refused logins and unresolved names. A new machine may answer before its keys
 /// are installed.
 const GRACE: Duration = Duration::from_secs(20);
-/// Seconds until the master process exits after Hoist was killed.
-const PERSIST_SECONDS: u32 = 30;
-/// Maximum length of the runtime directory's path. Unix socket paths are limited to 104 to 108
-/// bytes, and OpenSSH adds 17 bytes while it creates one.
-const LONGEST_CONTROL_DIRECTORY: usize = 60;
 /// Starts a shell of root that reads its commands from stdin.
 pub(super) const BECOME_ROOT: &str = "if [ \"$(id -u)\" = 0 ]; then exec sh -s; else exec sudo -n sh -s; fi";
 
 /// The line that separates what a login shell prints from the output of a script.
 pub(super) const BEGIN: &str = "hoist-output-begins";
 
-/// A connection to one host. Dropping it closes the connection.
+/// A connection to one host. It closes when it is dropped, unless the command shares it.
 #[derive(Debug)]
 pub struct SshSession {
-    transport: Transport,
-    permits: Semaphore,
+    connection: Arc<Connection>,
     host: String,
-}
-
-#[derive(Debug)]
-enum Transport {
-    OpenSsh(Master),
-    InMemory(Box<dyn in_memory::Connection>),
-}
-
-/// The master process of a connection.
-#[derive(Debug)]
-pub(super) struct Master {
-    pub session: Arc<openssh::Session>,
-    /// The directory for sockets of this connection. It is removed with the connection.
-    pub directory: PathBuf,
 }
 
 /// The result of a script on the host.
@@ -109,8 +80,10 @@ impl ScriptOutput {
 }
 
 impl SshSession {
-    /// Connects to the host. Retries until `timeout` expires, as long as a retry can help. Calls
-    /// `on_try` with the reason of each failed attempt that it retries.
+    /// Connects to the host, or takes the connection that the command has. Retries until `timeout`
+    /// expires, as long as a retry can help. Calls `on_try` with the reason of each failed attempt
+    /// that it retries. A login that waits for the user gets another minute, so callers must not add
+    /// a time limit of their own.
     ///
     /// # Errors
     ///
@@ -123,8 +96,36 @@ impl SshSession {
         timeout: Duration,
         on_try: &(dyn Fn(&str) + Send + Sync),
     ) -> Result<SshSession, BootstrapError> {
-        let started = Instant::now();
+        Box::pin(SshSession::open(
+            host,
+            control_directory,
+            timeout,
+            on_try,
+            Reuse::IfOpen,
+        ))
+        .await
+    }
+
+    /// Does the same as [`Self::connect`] with a new login, which later steps then share.
+    pub(crate) async fn connect_anew(
+        host: &Host,
+        control_directory: &Path,
+        timeout: Duration,
+        on_try: &(dyn Fn(&str) + Send + Sync),
+    ) -> Result<SshSession, BootstrapError> {
+        Box::pin(SshSession::open(host, control_directory, timeout, on_try, Reuse::Never)).await
+    }
+
+    async fn open(
+        host: &Host,
+        control_directory: &Path,
+        timeout: Duration,
+        on_try: &(dyn Fn(&str) + Send + Sync),
+        reuse: Reuse,
+    ) -> Result<SshSession, BootstrapError> {
+        let (logins, started) = (SharedLogins::current(), Instant::now());
         let deadline = started + timeout;
+        let limit = || (deadline.saturating_duration_since(Instant::now())).clamp(Duration::from_secs(1), TRY_TIMEOUT);
         // Hosts of the `ssh` provider already exist with their keys installed. If they refuse a
         // login, a retry cannot help.
         let newly_created = host.provider != ProviderKind::Ssh;
@@ -132,7 +133,8 @@ impl SshSession {
         let is_temporary = |failure: &ConnectFailure| {
             let now = Instant::now();
             let may_recover = match failure.kind {
-                FailureKind::NoAnswer => true,
+                FailureKind::NoAnswer | FailureKind::Refused => true,
+                FailureKind::Unapproved => newly_created,
                 FailureKind::Hopeless => false,
                 FailureKind::NameUnknown => now < *grace_ends.get_or_insert(now + GRACE),
                 FailureKind::LoginRefused | FailureKind::UnknownHostKey | FailureKind::ChangedHostKey => {
@@ -146,7 +148,7 @@ impl SshSession {
         };
         let connect = || {
             let took = move || format!("{:.0?}", started.elapsed());
-            log_in(host, control_directory, deadline)
+            (logins.attempt(host, control_directory, limit(), reuse))
                 .inspect_ok(move |_| tracing::debug!(took = %took(), "connected"))
                 .inspect_err(|failure| tracing::debug!(reason = failure.reason, "no connection"))
         };
@@ -158,24 +160,24 @@ impl SshSession {
             first = connect().await.ok();
             if first.is_none() {
                 // Only a login there tells whether the jump host is the obstacle.
-                let reached = log_in(&jump, control_directory, deadline).await;
-                if let Some(failure) = reached.err().filter(|failure| failure.kind != FailureKind::NoAnswer) {
+                let reached = logins.attempt(&jump, control_directory, limit(), Reuse::IfOpen).await;
+                let is_final =
+                    |failure: &ConnectFailure| !matches!(failure.kind, FailureKind::NoAnswer | FailureKind::Refused);
+                if let Some(failure) = reached.err().filter(is_final) {
                     return Err(failure.into_error(&jump, started.elapsed()));
                 }
             }
         }
-        let transport = match first {
-            Some(transport) => Ok(transport),
+        let connection = match first {
+            Some(connection) => Ok(connection),
             None => {
                 retry(ATTEMPTS.within(timeout), is_temporary, connect)
                     .instrument(span)
                     .await
             }
         };
-        let transport = transport.map_err(|failure| failure.into_error(host, started.elapsed()))?;
         Ok(SshSession {
-            transport,
-            permits: Semaphore::new(SESSIONS),
+            connection: connection.map_err(|failure| failure.into_error(host, started.elapsed()))?,
             host: host.name.clone(),
         })
     }
@@ -235,17 +237,9 @@ impl SshSession {
 
     /// Returns the master process, which a simulated host does not have.
     pub(super) fn master(&self) -> Result<&Master, openssh::Error> {
-        match &self.transport {
+        match &self.connection.transport {
             Transport::OpenSsh(master) => Ok(master),
             Transport::InMemory(_) => Err(openssh::Error::Disconnected),
-        }
-    }
-
-    /// Returns whether the connection has not ended.
-    pub(super) async fn is_open(&self) -> bool {
-        match &self.transport {
-            Transport::OpenSsh(master) => master.session.check().await.is_ok(),
-            Transport::InMemory(connection) => connection.is_open(),
         }
     }
 
@@ -273,8 +267,8 @@ impl SshSession {
             reason: format!("the SSH connection was lost: {}", cause_chain(error)),
             output: Vec::new(),
         };
-        let _permit = self.permits.acquire().await.map_err(|error| lost(&error))?;
-        let master = match &self.transport {
+        let _permit = self.connection.permits.acquire().await.map_err(|error| lost(&error))?;
+        let master = match &self.connection.transport {
             Transport::OpenSsh(master) => master,
             Transport::InMemory(connection) => return connection.run(script).await.map_err(|error| lost(&error)),
         };
@@ -317,132 +311,21 @@ impl SshSession {
                 stdout,
                 stderr: own(&whole.stderr).unwrap_or_default(),
             }),
-            None => Err(BootstrapError::Obstacle {
-                host: self.host.clone(),
-                reason: match whole.last_lines(3).join(" ") {
-                    answer if answer.is_empty() => "its login runs no commands".to_owned(),
-                    answer => format!("its login runs no commands, and answers: {answer}"),
-                },
-                hint: "set `user` in `x-hosts` to a user who has a shell and no forced command".to_owned(),
-            }),
+            None => Err(self.runs_no_commands(&whole.last_lines(3).join(" "))),
         }
     }
-}
 
-/// Tries once to log in.
-async fn log_in(host: &Host, control_directory: &Path, deadline: Instant) -> Result<Transport, ConnectFailure> {
-    if let Some(connect) = in_memory::current() {
-        let connected = connect(&host.login.address).await;
-        return connected.map(Transport::InMemory).map_err(|log| classify(&log, false));
+    fn runs_no_commands(&self, answer: &str) -> BootstrapError {
+        let host = self.host.clone();
+        let hint = if answer.contains("Password change required") {
+            format!("log in once with `hoist hosts ssh {host}`, and set a new password")
+        } else {
+            "set `user` in `x-hosts` to a user who has a shell and no forced command".to_owned()
+        };
+        let reason = match answer {
+            "" => "its login runs no commands".to_owned(),
+            answer => format!("its login runs no commands, and answers: {answer}"),
+        };
+        BootstrapError::Obstacle { host, reason, hint }
     }
-    let directory = launch_master(host, control_directory, deadline).await?;
-    Ok(Transport::OpenSsh(Master {
-        directory: directory.path().to_path_buf(),
-        session: Arc::new(openssh::Session::new_native_mux(directory)),
-    }))
-}
-
-async fn launch_master(host: &Host, control_directory: &Path, deadline: Instant) -> Result<TempDir, ConnectFailure> {
-    let directory = session_directory(control_directory).map_err(|error| ConnectFailure {
-        kind: FailureKind::Hopeless,
-        reason: format!("cannot create a folder in {}: {error}", control_directory.display()),
-    })?;
-    let known_hosts = pinned_key(host)
-        .map(|key| write_known_hosts(directory.path(), host, key))
-        .transpose()
-        .map_err(|error| ConnectFailure {
-            kind: FailureKind::Hopeless,
-            reason: format!("cannot write the `known_hosts` file: {error}"),
-        })?;
-    let jump = jump_options(host, directory.path()).map_err(|error| ConnectFailure {
-        kind: FailureKind::Hopeless,
-        reason: error.to_string(),
-    })?;
-    let log = directory.path().join("log");
-    let left = deadline.saturating_duration_since(Instant::now()).min(TRY_TIMEOUT);
-    let left = left.max(Duration::from_secs(1));
-
-    let log_level = match host.login.host_key {
-        // Only this log level includes the fingerprint.
-        HostKey::AcceptNew(_) => "LogLevel=DEBUG1",
-        HostKey::Pinned(_) | HostKey::KnownHosts => "LogLevel=INFO",
-    };
-    let mut ssh = tokio::process::Command::new("ssh");
-    ssh.stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::null())
-        // Hoist parses the messages of `ssh` below, so they must be in English.
-        .env("LC_ALL", "C")
-        .kill_on_drop(true)
-        .arg("-E")
-        .arg(&log)
-        .arg("-S")
-        .arg(directory.path().join("master"))
-        .args(["-M", "-f", "-N", "-T", "-o", "BatchMode=yes", "-o", log_level])
-        .args(["-o", &format!("ControlPersist={PERSIST_SECONDS}")])
-        .args(["-o", &format!("ConnectTimeout={}", left.as_secs().max(1))])
-        .args(["-o", "ServerAliveInterval=15", "-o", "ServerAliveCountMax=4"])
-        .args(["-o", "StreamLocalBindUnlink=yes", "-o", "ClearAllForwardings=yes"])
-        .args(["-o", "RemoteCommand=none"])
-        .args(login_options(host, known_hosts.as_deref()))
-        .args(jump)
-        .arg("--")
-        .arg(&host.login.address);
-    let ended = tokio::time::timeout(left + Duration::from_secs(2), ssh.status()).await;
-    let ssh_log = String::from_utf8_lossy(&std::fs::read(&log).unwrap_or_default()).into_owned();
-    report_accepted_key(host, &ssh_log);
-    let status = match ended {
-        Ok(Ok(status)) => status,
-        Ok(Err(error)) if error.kind() == std::io::ErrorKind::NotFound => {
-            return Err(ConnectFailure {
-                kind: FailureKind::Hopeless,
-                reason: "the program `ssh` is not installed on this machine".to_string(),
-            });
-        }
-        Ok(Err(error)) => {
-            return Err(ConnectFailure {
-                kind: FailureKind::Hopeless,
-                reason: error.to_string(),
-            });
-        }
-        Err(_) => {
-            return Err(ConnectFailure {
-                kind: FailureKind::NoAnswer,
-                reason: format!("no answer to SSH within {} s", left.as_secs()),
-            });
-        }
-    };
-    if status.success() {
-        return Ok(directory);
-    }
-    let ssh_log: Vec<&str> = ssh_log.lines().filter(|line| !line.starts_with("debug1: ")).collect();
-    Err(classify(&ssh_log.join("\n"), known_hosts.is_some()))
-}
-
-/// Shows the fingerprint if `ssh` has accepted an unknown host key. `ssh` accepts the key even if
-/// the login then fails.
-fn report_accepted_key(host: &Host, log: &str) {
-    if let HostKey::AcceptNew(warn) = &host.login.host_key
-        && (log.contains("Permanently added") || log.contains("Failed to add the host"))
-        && let Some(key) = log
-            .lines()
-            .find_map(|line| line.strip_prefix("debug1: Server host key: "))
-    {
-        let (name, address) = (&host.name, &host.login.address);
-        warn.show(format!(
-            "host `{name}` ({address}): accepted the new SSH host key {key}"
-        ));
-    }
-}
-
-/// Creates a directory for this connection. Uses `/tmp` if the path of the runtime directory is too
-/// long.
-fn session_directory(control_directory: &Path) -> std::io::Result<TempDir> {
-    let mut builder = tempfile::Builder::new();
-    builder.prefix("s").permissions(std::fs::Permissions::from_mode(0o700));
-    if control_directory.as_os_str().len() > LONGEST_CONTROL_DIRECTORY {
-        return builder.tempdir_in("/tmp");
-    }
-    hoist_base::private_file::create_folder(control_directory)?;
-    builder.tempdir_in(control_directory)
 }

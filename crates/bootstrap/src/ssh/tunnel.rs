@@ -5,7 +5,7 @@
 
 use std::path::{Path, PathBuf};
 
-use openssh::{ForwardType, Socket, Stdio};
+use openssh::{ForwardType, Socket};
 
 use super::session::SshSession;
 use crate::BootstrapError;
@@ -13,17 +13,12 @@ use hoist_engine::Endpoint;
 use hoist_engine::error::cause_chain;
 
 const REMOTE_SOCKET: &str = "/var/run/docker.sock";
+pub(crate) const FORWARDING: &str = "forwarding the engine's socket over SSH";
 
-/// A remote process that keeps an SSH connection busy. OpenSSH closes an idle connection after some
-/// time, even with forwarded sockets.
-pub(crate) type Occupant = openssh::Child<std::sync::Arc<openssh::Session>>;
-
-/// The local end of a forwarded engine socket. Dropping it closes the connection and removes the
-/// socket.
+/// The local end of a forwarded engine socket. The socket exists as long as the connection.
 #[derive(Debug)]
 pub struct Tunnel {
     socket: PathBuf,
-    _occupant: Option<Occupant>,
     session: SshSession,
 }
 
@@ -39,24 +34,18 @@ impl Tunnel {
     }
 }
 
-impl Drop for Tunnel {
-    fn drop(&mut self) {
-        // OpenSSH does not remove the socket. An error means that it no longer exists.
-        std::fs::remove_file(&self.socket).ok();
-    }
-}
-
 impl SshSession {
     /// Forwards the engine's socket. The login user must be root or a member of the group `docker`.
     pub async fn forward_docker_socket(self) -> Result<Tunnel, BootstrapError> {
         let failed = |error: openssh::Error| BootstrapError::Step {
             host: self.host().to_string(),
-            step: "forwarding the engine's socket over SSH",
+            step: FORWARDING,
             reason: cause_chain(&error),
             output: Vec::new(),
         };
         let master = self.master().map_err(failed)?;
         let socket = master.directory.join(Endpoint::FORWARDED_SOCKET);
+        // OpenSSH accepts a second request for the same forwarding.
         master
             .session
             .request_port_forward(
@@ -70,31 +59,6 @@ impl SshSession {
             )
             .await
             .map_err(failed)?;
-        let occupant = self.occupy().await?;
-        Ok(Tunnel {
-            socket,
-            _occupant: occupant,
-            session: self,
-        })
-    }
-
-    /// Keeps the connection open until the returned process is dropped, even if no command runs.
-    /// The connection to a simulated host needs no process.
-    pub(crate) async fn occupy(&self) -> Result<Option<Occupant>, BootstrapError> {
-        let Ok(master) = self.master() else { return Ok(None) };
-        std::sync::Arc::clone(&master.session)
-            .arc_command("cat")
-            .stdin(Stdio::piped())
-            .stdout(Stdio::null())
-            .stderr(Stdio::null())
-            .spawn()
-            .await
-            .map(Some)
-            .map_err(|error| BootstrapError::Step {
-                host: self.host().to_string(),
-                step: "keeping the SSH connection open",
-                reason: cause_chain(&error),
-                output: Vec::new(),
-            })
+        Ok(Tunnel { socket, session: self })
     }
 }

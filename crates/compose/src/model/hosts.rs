@@ -148,6 +148,8 @@ pub struct Firewall {
     pub allow: Vec<Cidr>,
     /// The networks that can reach published ports. `None`: all.
     pub publish_to: Option<Vec<Cidr>>,
+    /// Ports of the hosts themselves that everybody can reach, such as that of WireGuard.
+    pub open_ports: Vec<(u16, super::Protocol)>,
     /// Whether containers can reach the metadata service of a cloud.
     pub metadata_access: bool,
 }

@@ -39,6 +39,7 @@ const POOL: Object = closed(&[
     key("firewall", BOOLEAN),
     key("allow", DISTINCT_TEXTS),
     key("publish_to", DISTINCT_TEXTS),
+    key("open_ports", DISTINCT_TEXTS),
     key("metadata_access", BOOLEAN),
     key("networks", Either(&[TEXT, In(&POOL_NETWORKS)])),
     key("registry_mirror", Either(&[BOOLEAN.at_once(), In(&REGISTRY_MIRROR)])),

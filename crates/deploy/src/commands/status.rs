@@ -78,6 +78,9 @@ pub fn summary<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a
                 summary
                     .problems
                     .extend(Box::pin(super::traffic::problems(&survey.engines, &observed)).await?);
+                let of_rules =
+                    pool::firewall::health::recent_problems(project, operator, survey, observed.unattended.now);
+                summary.problems.extend(Box::pin(of_rules).await);
                 summary
                     .problems
                     .sort_by_key(|problem| std::cmp::Reverse(problem.severity));

@@ -16,12 +16,15 @@ use crate::data::guard::DataAdmission;
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
 use crate::operator::Operator;
-use crate::pool::firewall;
+use crate::pool::firewall::joining::{self, Joining};
 use crate::pool::protection;
 use crate::pool::settings::settings;
 use crate::pool::{Pool, PoolSurvey};
 use crate::state::signing;
-use hoist_bootstrap::{self as bootstrap, AbsentHosts, CertificateStore, Deferred, Prepared, ReadyHost, known_cluster};
+use hoist_bootstrap::{
+    self as bootstrap, AbsentHosts, Bootstrap, CertificateStore, Deferred, DockerSource, Prepared, ReadyHost,
+    known_cluster,
+};
 use hoist_compose::Project;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
@@ -100,7 +103,7 @@ impl<'a> HostChangeContext<'a> {
             let report = |progress| operator.report_host(&request.name, HostProgress::Create(progress));
             cloud.create(request, &report).await.map_err(DeployError::Provider)?;
         }
-        firewall::admit(project, operator, &existing.iter().collect::<Vec<_>>(), &[]).await;
+        joining::admit_api(project, operator, &existing).await;
         let existing = existing.into_iter().map(DesiredHost::Existing);
         let all: Vec<DesiredHost> = existing.chain(create.into_iter().map(DesiredHost::Missing)).collect();
         let total = all.len();
@@ -119,7 +122,8 @@ impl<'a> HostChangeContext<'a> {
             };
             operator.report_host(name, progress);
         }
-        let work = join_all(all.into_iter().map(|wanted| self.prepare(&settings, wanted)));
+        let source = DockerSource::default();
+        let work = join_all(all.into_iter().map(|wanted| self.prepare(&settings, &source, wanted)));
         // Work that has started on a host may or may not finish. The next run continues from
         // either state.
         let outcomes = operator.unless_interrupted("the hosts", work).await?;
@@ -154,9 +158,7 @@ impl<'a> HostChangeContext<'a> {
         ready.sort_by_key(|ready| order(project, &ready.host));
         let is_ready = |host: &Host| ready.iter().any(|ready| ready.host.name == host.name);
         let absent: Vec<Host> = (self.existing.iter()).filter(|host| !is_ready(host)).cloned().collect();
-        let members: Vec<&Host> = ready.iter().map(|ready| &ready.host).chain(&absent).collect();
-        firewall::admit(project, operator, &members, &ready).await;
-        Box::pin(self.check_newcomers(&ready)).await?;
+        Box::pin(self.prepare_join(&ready, &absent)).await?;
         let on_progress = |host: &str, progress| report_progress(operator, host, progress);
         let absent = AbsentHosts {
             hosts: &absent,
@@ -216,21 +218,41 @@ impl<'a> HostChangeContext<'a> {
         Ok(Connected { pool, deferred })
     }
 
-    /// Fails before a host joins with which the cluster would not work.
-    async fn check_newcomers(&self, ready: &[ReadyHost]) -> Result<(), DeployError> {
+    /// Prepares the firewalls, and fails before a host joins with which the cluster would not work.
+    async fn prepare_join(&self, ready: &[ReadyHost], absent: &[Host]) -> Result<(), DeployError> {
         let unknown = ready
             .iter()
             .filter(|ready| ObservedNode::of_host(self.nodes, &ready.host.name).is_none() || ready.changed);
         // Without a leader, the nodes are unknown. A replaced machine has the name of its predecessor.
         let joining = join_all(unknown.map(async |ready| {
-            matches!(ready.engine.swarm_state().await, Ok(SwarmState::Inactive)).then_some(ready.host.name.as_str())
+            // A manager that waits for its leader may not answer.
+            let state = ready.engine.swarm_state().await;
+            let is_outside = state.map_or(!ready.was_member, |state| matches!(state, SwarmState::Inactive));
+            is_outside.then_some(ready.host.name.as_str())
         }));
         let joining: Vec<&str> = joining.await.into_iter().flatten().collect();
+        let firewalls = Joining {
+            project: self.project,
+            operator: self.operator,
+            nodes: self.nodes,
+            ready,
+            absent,
+        };
+        firewalls.admit().await?;
+        self.check_newcomers(ready, &joining).await?;
+        if joining.is_empty() && firewalls.closes_members() {
+            // The rules would cut off a member that sends from another address than its own.
+            paths::before_join(self.operator, ready, &[], false).await?;
+        }
+        firewalls.close(&joining).await
+    }
+
+    async fn check_newcomers(&self, ready: &[ReadyHost], joining: &[&str]) -> Result<(), DeployError> {
         let leader = self.nodes.iter().find(|node| node.leader);
         let leader = leader.and_then(|node| ready.iter().find(|ready| ready.host.name == node.host_name()));
         let leader = leader.map(|ready| &ready.engine);
         if let Some(leader) = leader {
-            engine_mix::before_promotion(leader, self.nodes, self.managers, &joining).await?;
+            engine_mix::before_promotion(leader, self.nodes, self.managers, joining).await?;
         }
         if joining.is_empty() {
             return Ok(());
@@ -242,9 +264,9 @@ impl<'a> HostChangeContext<'a> {
             _ => by_file,
         };
         if encrypts {
-            engine_mix::before_join(ready, &joining)?;
+            engine_mix::before_join(ready, joining)?;
         }
-        paths::before_join(self.operator, ready, &joining, encrypts).await
+        paths::before_join(self.operator, ready, joining, encrypts).await
     }
 
     /// Lists the volumes of the hosts before any of them joins.
@@ -294,7 +316,7 @@ impl<'a> HostChangeContext<'a> {
             ..*self
         };
         match all_at_once
-            .one_host(&settings, DesiredHost::Existing(host.clone()))
+            .one_host(&settings, &DockerSource::default(), DesiredHost::Existing(host.clone()))
             .await?
         {
             (_, Prepared::Ready(host)) => Ok(host),
@@ -313,11 +335,12 @@ impl<'a> HostChangeContext<'a> {
     async fn prepare(
         &self,
         settings: &bootstrap::BootstrapSettings,
+        source: &DockerSource,
         wanted: DesiredHost,
     ) -> Result<(Host, Prepared), HostFailure> {
-        match self.one_host(settings, wanted).await? {
+        match self.one_host(settings, source, wanted).await? {
             (host, Prepared::Deferred(Deferred { host: None, .. })) => {
-                self.one_host(settings, DesiredHost::Existing(host)).await
+                self.one_host(settings, source, DesiredHost::Existing(host)).await
             }
             prepared => Ok(prepared),
         }
@@ -327,6 +350,7 @@ impl<'a> HostChangeContext<'a> {
     async fn one_host(
         &self,
         settings: &bootstrap::BootstrapSettings,
+        source: &DockerSource,
         wanted: DesiredHost,
     ) -> Result<(Host, Prepared), HostFailure> {
         let HostChangeContext {
@@ -355,15 +379,18 @@ impl<'a> HostChangeContext<'a> {
             created = Some(host.clone());
             let host = Box::pin(protection::before_bootstrap(project, operator, providers, host)).await?;
             let report_progress = |progress| self::report_progress(operator, &name, progress);
-            let prepared = match self.all_at_once {
-                true => {
-                    let ready =
-                        bootstrap::bootstrap(&host, settings, certificate_store, &operator.runtime, &report_progress);
-                    Prepared::Ready(ready.await?)
-                }
-                false => {
-                    bootstrap::prepare(&host, settings, certificate_store, &operator.runtime, &report_progress).await?
-                }
+            let bootstrap = Bootstrap {
+                host: &host,
+                settings,
+                certificate_store,
+                runtime_directory: &operator.runtime,
+                source,
+                progress: &report_progress,
+            };
+            let prepared = if self.all_at_once {
+                Prepared::Ready(bootstrap.run().await?)
+            } else {
+                bootstrap.prepare().await?
             };
             Ok::<_, HostFailureCause>((host, prepared))
         };

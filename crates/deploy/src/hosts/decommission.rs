@@ -11,7 +11,7 @@ use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::HostProgress;
 use crate::hosts::cloud_volumes::evacuation::{Evacuation, Stranded};
 use crate::operator::Operator;
-use crate::pool::trust;
+use crate::pool::{firewall, trust};
 use futures_util::future::BoxFuture;
 use hoist_bootstrap::{self as bootstrap, BootstrapError};
 use hoist_engine::error::cause_chain;
@@ -162,7 +162,6 @@ async fn one(
             // The node of a demoted manager may be removed while its engine reconnects.
             bootstrap::leave(host, engine, &operator.runtime).await?;
             crate::pool::address::members::release(host, nodes, operator).await?;
-            crate::pool::firewall::release(host, nodes, operator).await?;
         }
         let provider = providers.of_host(host)?;
         match removal {
@@ -190,7 +189,7 @@ async fn one(
     }
 }
 
-/// Deletes the pool key on a machine that outlives its removal. This comes before the node is
+/// Deletes the pool key and the rules of a machine that outlives its removal. This comes before the node is
 /// removed, because only the node leads the next run to a machine that the file no longer lists.
 async fn release_machine(
     host: &Host,
@@ -212,16 +211,18 @@ async fn release_machine(
                 source: Box::new(source),
             })?;
             trust::delete_pool_key(host, operator).await;
+            firewall::release(host, operator).await;
         }
         // After an interrupted removal, the engine may have left. It does so without the key.
         None if node.labels.contains_key(labels::LEAVING) => {}
-        None => trust::warn_of_pool_key(
-            operator,
-            format!(
+        None => {
+            let message = format!(
                 "host `{}` does not answer, so its machine keeps the pool key",
                 host.name
-            ),
-        ),
+            );
+            trust::warn_of_pool_key(operator, message);
+            firewall::warn_if_kept(node, operator);
+        }
     }
     Ok(())
 }

@@ -107,13 +107,19 @@ impl Preflight<'_> {
     async fn usage(&self, name: &str, engine: &Engine) -> Option<String> {
         let host = self.hosts.iter().find(|host| host.name == name)?;
         let connecting = SshSession::connect(host, &self.operator.runtime, ANSWER_LIMIT, &|_| ());
-        let (session, info) = tokio::join!(answer(connecting), answer(engine.info()));
+        let (session, info) = tokio::join!(connecting, answer(engine.info()));
+        let session = session.inspect_err(|reason| tracing::debug!(%reason, "skipped a preflight check"));
         let info = info.unwrap_or_default();
         let root = info.docker_root_dir.unwrap_or_default();
         let store = info.driver_status.unwrap_or_default().concat().join(" ");
         let (root, store) = (shlex::try_quote(&root).ok()?, shlex::try_quote(&store).ok()?);
         let script = format!("root={root} store={store}\n{USAGE}");
-        let output = answer(session?.run_as_root("listing ports, routes and disk space", &script)).await?;
+        let output = answer(
+            session
+                .ok()?
+                .run_as_root("listing ports, routes and disk space", &script),
+        )
+        .await?;
         Some(output.stdout)
     }
 

@@ -304,7 +304,7 @@ async fn remove_with_all(host: &Host, survey: &PoolSurvey, operator: &Operator) 
             owned.map_err(|error| error.of_pool(&host.pool))?;
             crate::pool::trust::leave_pool(host, engine, operator).await?;
             crate::pool::address::members::release(host, &survey.nodes, operator).await?;
-            crate::pool::firewall::release(host, &survey.nodes, operator).await?;
+            hoist_bootstrap::firewall::remove(host, &operator.runtime).await?;
         }
         Ok::<(), HostFailureCause>(survey.providers.of_host(host)?.remove(host).await?)
     };

@@ -67,6 +67,7 @@ async fn restart(project: &Project, operator: &Operator, name: &str, lock: &Lock
     };
     requested.await.map_err(DeployError::Cluster)?;
     update_hosts::update(&work, vec![host], &mut pool).await?;
+    crate::pool::firewall::health::forget(project, operator);
     match pool.failed.is_empty() {
         true => Ok(()),
         false => Err(failed(pool.failed)),

@@ -1,8 +1,12 @@
 //! Keeps the firewalls of a pool's hosts consistent with the file and with the members of the
 //! cluster.
 //!
-//! A label of each node has the digest of its rules, so an `up` without changes needs no login.
+//! A label of each node has the kind of its rules and their digest.
 
+pub mod health;
+pub(crate) mod joining;
+
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use futures_util::future::join_all;
@@ -10,8 +14,9 @@ use futures_util::future::join_all;
 use crate::error::DeployError;
 use crate::operator::Operator;
 use crate::pool::settings::settings;
-use hoist_bootstrap::firewall::{self, Rules, Sources};
-use hoist_bootstrap::{BootstrapError, BootstrapSettings, ReadyHost};
+use crate::state::format;
+use hoist_bootstrap::firewall::{self, Loaded, Rules, Sources};
+use hoist_bootstrap::{BootstrapError, BootstrapSettings};
 use hoist_compose::Project;
 use hoist_compose::model::{Cidr, PoolAddress};
 use hoist_engine::labels::{FIREWALL, VRRP};
@@ -22,12 +27,19 @@ use hoist_hosts::{Host, ProviderKind};
 
 /// The prefix of the firewall label on hosts that filter incoming traffic.
 const FILTER: &str = "filter:";
+/// The prefix on hosts that filter only the ports of the cluster.
+const CLUSTER: &str = "cluster:";
+/// The label of a host that should filter those, but cannot load rules.
+const OPEN: &str = "open";
+const OPEN_PORTS: &str = "2377/tcp, 7946/tcp, 7946/udp and 4789/udp are open to other machines";
 
 /// The desired rules of all hosts.
 pub(crate) struct DesiredRules<'a> {
     project: &'a Project,
     settings: BootstrapSettings,
     sources: Option<Sources>,
+    /// The addresses of all nodes, also of those that the file does not list.
+    members: BTreeSet<IpAddr>,
 }
 
 impl<'a> DesiredRules<'a> {
@@ -36,6 +48,7 @@ impl<'a> DesiredRules<'a> {
         let networks = |cidrs: &[Cidr]| cidrs.iter().map(|cidr| (cidr.network(), cidr.prefix)).collect();
         let private = hosts.iter().filter_map(|host| host.private_address.as_ref());
         let addresses = nodes.iter().map(|node| &node.address).chain(private);
+        let members = BTreeSet::from_iter(addresses.filter_map(|address| address.parse().ok()));
         let bastion = hoist_hosts::groups::bastion(&project.hosts);
         let bastion = hosts.iter().find(|host| Some(&host.name) == bastion.as_ref());
         let mut allow = file.allow.clone();
@@ -51,13 +64,20 @@ impl<'a> DesiredRules<'a> {
                 .any(|network| network.address.is_ipv6()),
             vrrp: matches!(project.pool.ingress.address, PoolAddress::Virtual(_))
                 || nodes.iter().any(|node| node.labels.contains_key(VRRP)),
-            hosts: addresses.filter_map(|address| address.parse().ok()).collect(),
+            hosts: members.clone(),
+            open_ports: file.open_ports.clone(),
         });
         DesiredRules {
             project,
             settings: settings(project, operator),
             sources,
+            members,
         }
+    }
+
+    /// Returns whether hosts of a provider filter only the ports of the cluster.
+    fn closes(&self, provider: ProviderKind) -> bool {
+        provider == ProviderKind::Ssh && self.project.pool.firewall.enabled.is_none()
     }
 
     /// Returns the rules of a host and their label; `None` if it needs no rules.
@@ -65,10 +85,12 @@ impl<'a> DesiredRules<'a> {
         let may_have_metadata = provider == ProviderKind::Openstack || self.sources.is_some();
         let rules = Rules {
             sources: self.sources.clone(),
+            cluster: self.closes(provider).then(|| self.members.clone()),
             blocks_metadata: may_have_metadata && !self.project.pool.firewall.metadata_access,
         };
         let kind = match rules.sources {
             Some(_) => FILTER,
+            None if rules.cluster.is_some() => CLUSTER,
             None if rules.blocks_metadata => "metadata:",
             None => return None,
         };
@@ -77,13 +99,38 @@ impl<'a> DesiredRules<'a> {
     }
 
     /// Returns whether the rules of a node's host must change.
-    pub fn differs(&self, provider: ProviderKind, node: &ObservedNode) -> bool {
-        self.of(provider).as_ref().map(|(_, label)| label) != node.labels.get(FIREWALL)
+    fn differs(&self, provider: ProviderKind, node: &ObservedNode) -> bool {
+        let stays_open = self.closes(provider) && has_kind(node, OPEN);
+        !stays_open && self.of(provider).as_ref().map(|(_, label)| label) != node.labels.get(FIREWALL)
+    }
+
+    /// Describes the change of a host's rules for the plan; `None` if there is none.
+    pub fn change(&self, provider: ProviderKind, node: &ObservedNode) -> Option<&'static str> {
+        self.differs(provider, node).then(|| {
+            if self.begins_to_close(provider, node) {
+                "its firewall closes 2377, 7946, 4789 and ESP to machines outside the cluster"
+            } else {
+                "its firewall rules change"
+            }
+        })
+    }
+
+    fn begins_to_close(&self, provider: ProviderKind, node: &ObservedNode) -> bool {
+        self.closes(provider) && !node.labels.contains_key(FIREWALL)
     }
 }
 
+fn has_kind(node: &ObservedNode, kind: &str) -> bool {
+    node.labels.get(FIREWALL).is_some_and(|label| label.starts_with(kind))
+}
+
 fn filters(node: &ObservedNode) -> bool {
-    node.labels.get(FIREWALL).is_some_and(|label| label.starts_with(FILTER))
+    has_kind(node, FILTER)
+}
+
+/// Returns whether a node drops the cluster's traffic from unknown addresses.
+fn is_closed(node: &ObservedNode) -> bool {
+    filters(node) || has_kind(node, CLUSTER)
 }
 
 /// Fails if the pool has a firewall that the file does not mention. Otherwise, the file of another
@@ -98,29 +145,6 @@ pub(crate) fn check_mentioned(project: &Project, nodes: &[ObservedNode]) -> Resu
             }))
         }
         _ => Ok(()),
-    }
-}
-
-/// Opens the firewalls of `hosts` for `joining` hosts, and for a changed port of the Docker API.
-pub(crate) async fn admit(project: &Project, operator: &Operator, hosts: &[&Host], joining: &[ReadyHost]) {
-    if project.pool.firewall.enabled.is_none() {
-        return;
-    }
-    let settings = settings(project, operator);
-    let addresses: Vec<IpAddr> = joining
-        .iter()
-        .filter_map(|ready| ready.private_address.parse().ok())
-        .collect();
-    let store = operator.certificate_store(&settings.pool);
-    let running = hosts.iter().filter(|host| host.running);
-    let outcomes =
-        join_all(running.map(|host| firewall::admit(host, &addresses, &settings, &store, &operator.runtime))).await;
-    for error in outcomes.into_iter().filter_map(Result::err) {
-        // One host that is down must not keep others from joining.
-        operator
-            .events
-            .warnings()
-            .show(format!("a firewall was not opened for new hosts: {error}"));
     }
 }
 
@@ -152,9 +176,11 @@ pub(crate) async fn update(
         .filter(|node| ObservedNode::of_host(&nodes, node.host_name()) == Some(node))
     {
         let name = node.host_name();
-        match hosts.iter().find(|host| host.name == name && host.running) {
+        // The removal of one dead host must not fail at another one.
+        let is_reachable = |host: &&Host| host.running && (node.ready || !desired.closes(host.provider));
+        match hosts.iter().find(|host| host.name == name).filter(is_reachable) {
             Some(host) => updates.push(update_host(&desired, operator, manager, host, node)),
-            None if (filters(node) || desired.sources.is_some()) && desired.differs(ProviderKind::Ssh, node) => {
+            None if (is_closed(node) || desired.sources.is_some()) && desired.differs(ProviderKind::Ssh, node) => {
                 operator.events.warnings().show(format!(
                     "the firewall of host `{name}` is outdated: run `hoist hosts up` with its file when it is reachable"
                 ));
@@ -177,22 +203,48 @@ async fn update_host(
     node: &ObservedNode,
 ) -> Result<bool, DeployError> {
     let differs = desired.differs(host.provider, node);
-    // Reload filter rules even if they are unchanged. This revokes the temporary access of hosts
-    // that failed to join.
-    if !differs && !filters(node) {
+    let closes = desired.closes(host.provider);
+    // Reload filter rules even if they are unchanged. This restores lost ones, and revokes the access
+    // of hosts that failed to join.
+    if !differs && !closes && !filters(node) {
         return Ok(false);
     }
-    // After an interruption, the host may have the former rules or the new ones.
-    let pending = format!("{}pending", if filters(node) { FILTER } else { "" });
-    set_label(manager, node, Some(pending)).await?;
-    let (rules, label) = desired.of(host.provider).unzip();
-    let changed = match rules {
-        Some(rules) => firewall::apply(host, &rules, &desired.settings, &operator.runtime).await,
-        None => firewall::remove(host, &operator.runtime).await,
+    if differs {
+        if closes {
+            format::raise(manager, format::WITH_CLOSED_PORTS).await?;
+        }
+        // After an interruption, the host may have the former rules or the new ones.
+        let kind = [FILTER, CLUSTER].into_iter().find(|kind| has_kind(node, kind));
+        let kind = kind.unwrap_or(if closes { CLUSTER } else { "" });
+        set_label(manager, node, Some(format!("{kind}pending"))).await?;
+    }
+    let (rules, mut label) = desired.of(host.provider).unzip();
+    let loaded = match rules {
+        Some(rules) => firewall::load(host, &rules, &desired.settings, &operator.runtime).await,
+        None => (firewall::remove(host, &operator.runtime).await).map(|()| Loaded::Changed),
     };
-    changed.map_err(DeployError::Cluster)?;
-    set_label(manager, node, label).await?;
-    Ok(differs)
+    let loaded = loaded.map_err(DeployError::Cluster)?;
+    if let Loaded::Impossible(reason) = &loaded {
+        if !closes {
+            return Err(DeployError::Cluster(firewall::cannot_load(host, reason)));
+        }
+        warn_of_open(operator, &host.name, reason);
+        label = Some(OPEN.to_owned());
+    }
+    if differs || label.as_ref() != node.labels.get(FIREWALL) {
+        set_label(manager, node, label).await?;
+    }
+    Ok(differs || loaded == Loaded::Changed)
+}
+
+fn warn_of_open(operator: &Operator, host: &str, reason: &str) {
+    operator.events.warn_with(
+        format!("host `{host}`: {OPEN_PORTS}, because it cannot load firewall rules: {reason}"),
+        format!(
+            "{}, and run `hoist up`; if another firewall closes these ports, set `x-pool.firewall: false`",
+            firewall::REQUIREMENTS
+        ),
+    );
 }
 
 async fn set_label(manager: &Engine, node: &ObservedNode, label: Option<String>) -> Result<(), DeployError> {
@@ -205,10 +257,42 @@ async fn set_label(manager: &Engine, node: &ObservedNode, label: Option<String>)
     Ok(())
 }
 
-/// Removes the rules from a machine that has left the pool. `nodes` are the members before that.
-pub(crate) async fn release(host: &Host, nodes: &[ObservedNode], operator: &Operator) -> Result<(), BootstrapError> {
-    match ObservedNode::of_host(nodes, &host.name) {
-        Some(node) if node.labels.contains_key(FIREWALL) => firewall::remove(host, &operator.runtime).await,
-        _ => Ok(()),
+/// Lets a machine lose its rules when it leaves the pool, or warns that it keeps them.
+pub(crate) async fn release(host: &Host, operator: &Operator) {
+    if let Err(error) = firewall::remove_on_leaving(host, &operator.runtime).await {
+        warn_of_kept(operator, format!("a machine keeps its firewall rules: {error}"));
+    }
+}
+
+/// Warns if the machine of a node has rules, and leaves the pool without an answer.
+pub(crate) fn warn_if_kept(node: &ObservedNode, operator: &Operator) {
+    if is_closed(node) {
+        warn_of_kept(
+            operator,
+            format!("the machine of host `{}` keeps its firewall rules", node.host_name()),
+        );
+    }
+}
+
+fn warn_of_kept(operator: &Operator, message: String) {
+    let hint = "run `systemctl disable hoist-firewall && nft delete table inet hoist` there as root";
+    operator.events.warn_with(message, hint);
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn recorded_labels_say_which_hosts_are_closed() {
+        let recorded: Vec<_> = serde_json::from_str(include_str!("firewall/format-10.json")).unwrap();
+        let kinds = recorded.into_iter().map(|labels| {
+            let node = ObservedNode {
+                labels,
+                ..Default::default()
+            };
+            (is_closed(&node), filters(&node), has_kind(&node, OPEN))
+        });
+        assert_eq!(Vec::from_iter(kinds), [(true, false, false), (false, false, true)]);
     }
 }

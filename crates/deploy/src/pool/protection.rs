@@ -9,7 +9,7 @@ use crate::operator::Operator;
 use crate::pool::address;
 use crate::pool::firewall::{self, DesiredRules};
 use hoist_base::difference::Reason;
-use hoist_bootstrap::{BootstrapError, BootstrapProgress, SshSession, esp, host_key};
+use hoist_bootstrap::{BootstrapError, SshSession, esp, first_boot, host_key};
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
 use hoist_hosts::{Host, HostKey, HostRequest, ProviderKind, Providers};
@@ -27,15 +27,18 @@ pub(crate) fn add_unready(
     let rules = DesiredRules::new(project, operator, hosts, nodes);
     let without_esp = hosts_without_esp(nodes);
     for host in hosts {
-        let reason = if unready.iter().any(|(other, _)| other.name == host.name) {
+        let of_rules = ObservedNode::of_host(nodes, &host.name).and_then(|node| rules.change(host.provider, node));
+        if let Some((_, reason)) = unready.iter_mut().find(|(other, _)| other.name == host.name) {
+            reason.text.extend(of_rules.map(|change| format!("; {change}")));
             continue;
-        } else if providers
+        }
+        let reason = if providers
             .of_host(host)
             .is_ok_and(|provider| provider.exposed_host_key(host).is_some())
         {
             "still has the SSH host key from `user_data`"
-        } else if ObservedNode::of_host(nodes, &host.name).is_some_and(|node| rules.differs(host.provider, node)) {
-            "its firewall rules change"
+        } else if let Some(change) = of_rules {
+            change
         } else if let Some(reason) = address::why_outdated(project, nodes, host) {
             reason
         } else if project.pool.encrypt == Some(true) && without_esp.contains(&host.name) {
@@ -101,12 +104,6 @@ pub(crate) async fn before_bootstrap(
 }
 
 async fn connect(host: &Host, operator: &Operator) -> Result<SshSession, BootstrapError> {
-    let on_try = |reason: &str| {
-        let reason = Some(reason.to_owned());
-        operator.report_host(
-            &host.name,
-            HostProgress::Bootstrap(BootstrapProgress::WaitingForSsh { reason }),
-        );
-    };
-    SshSession::connect(host, &operator.runtime, operator.ssh_timeout, &on_try).await
+    let report = |progress| operator.report_host(&host.name, HostProgress::Bootstrap(progress));
+    first_boot::connect(host, &operator.runtime, operator.ssh_timeout, &report).await
 }

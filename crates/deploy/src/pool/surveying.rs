@@ -70,6 +70,7 @@ pub(super) async fn survey_with(
     operator: &Operator,
     providers: &Providers,
 ) -> Result<PoolSurvey, DeployError> {
+    bootstrap::SharedLogins::current().report_to(operator.events.warnings_while_read());
     let Contact {
         providers,
         existing,
@@ -177,7 +178,13 @@ fn why_unready(
         None if node.labels.contains_key(labels::UPDATING) => return Some("its update was interrupted".into()),
         // It needs the pool key again.
         None if node.labels.contains_key(labels::LEAVING) => return Some("its removal was interrupted".into()),
+        None if may_lack_address(host, answer) => return Some("its API refuses connections from this machine".into()),
         None => {}
     }
     (!differences.is_empty()).then(|| differences.into())
+}
+
+/// Returns whether this machine may reach a host's name at another address than its API listens on.
+fn may_lack_address(host: &Host, answer: &QuorumAnswer) -> bool {
+    *answer == QuorumAnswer::NoEngine && host.login.address.parse::<std::net::IpAddr>().is_err()
 }

@@ -18,8 +18,11 @@ pub(crate) const WITH_ADDRESS: u32 = 6;
 /// The format of a pool whose revisions have promoted images, decrypted values or `x-command`. Older versions
 /// would replace the first, show the second, and fail to load the third.
 pub(crate) const WITH_ORIGINS: u32 = 7;
+/// The format of a pool whose `ssh` hosts close the ports of the cluster. Older versions would remove these
+/// rules, and could add no host until then.
+pub(crate) const WITH_CLOSED_PORTS: u32 = 10;
 /// The newest format that this version reads and writes.
-const KNOWN: u32 = hoist_engine::dns::FORMAT;
+const KNOWN: u32 = WITH_CLOSED_PORTS;
 
 /// Keeps older versions from changing the pool. They would remove its controller or certificates.
 pub(crate) async fn raise(manager: &Engine, format: u32) -> Result<(), EngineError> {

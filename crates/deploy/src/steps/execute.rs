@@ -113,7 +113,7 @@ pub fn execute<'a>(plan: &'a Plan, context: &'a StepContext) -> BoxFuture<'a, Re
                         other => subject(other),
                     };
                     let step = async move { context.events.step(&name, Box::pin(carry_out(step, &context))).await };
-                    let step = tokio::spawn(step.in_current_span());
+                    let step = tokio::spawn(hoist_bootstrap::SharedLogins::current().scope(step.in_current_span()));
                     running.push(async move {
                         let _until_the_end = until_the_end;
                         (index, step.await)

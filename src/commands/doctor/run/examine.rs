@@ -74,7 +74,9 @@ pub(super) async fn examine(
     });
     let cluster = (survey.engines.manager.as_ref()).map(|manager| within(cluster_state(manager)));
     let of_address = pool::address::health::of_survey(operator, &survey, true);
-    let (hosts, cluster, address_problems) = tokio::join!(join_all(hosts), OptionFuture::from(cluster), of_address);
+    let of_rules = Box::pin(pool::firewall::health::problems(project, operator, &survey));
+    let (hosts, cluster, address_problems, firewall_problems) =
+        tokio::join!(join_all(hosts), OptionFuture::from(cluster), of_address, of_rules);
     let (hosts, probers): (Vec<ExaminedHost>, Vec<Result<Prober, String>>) = hosts.into_iter().unzip();
     let mut examined = Examination {
         project: project.name.clone(),
@@ -84,6 +86,7 @@ pub(super) async fn examine(
         hosts,
         cluster,
         address_problems,
+        firewall_problems,
         kernel_notes: Vec::from_iter(
             no_encryption(project, &survey.nodes)
                 .into_iter()

@@ -15,6 +15,7 @@ use hoist_bootstrap::SshSession;
 use hoist_bootstrap::pki::Certificate;
 use hoist_bootstrap::prober::{Prober, STEP_LIMIT, within};
 use hoist_deploy::operator::Operator;
+use hoist_engine::error::cause_chain;
 use hoist_hosts::Host;
 
 const HEALTH: &str = include_str!("../../../../provision/doctor/health.sh");
@@ -25,8 +26,7 @@ pub(super) async fn open(
     operator: &Operator,
     token: u32,
 ) -> (Result<HostHealth, String>, Result<Prober, String>) {
-    let read = async {
-        let session = SshSession::connect(host, &operator.runtime, operator.ssh_timeout, &|_| ()).await?;
+    let read = async |session: SshSession| {
         let mut shell = session.root_shell("examining the host").await?;
         let mut health = parse_health(&shell.run(HEALTH).await?);
         let now = || jiff::Timestamp::now().as_duration().as_secs_f64();
@@ -37,9 +37,13 @@ pub(super) async fn open(
             .map(|time| (time - after, time - before));
         Ok((health, shell))
     };
-    let read = match host.running {
-        true => within(operator.ssh_timeout + STEP_LIMIT, Box::pin(read)).await,
-        false => Err("the machine is stopped".to_owned()),
+    let read = if host.running {
+        match SshSession::connect(host, &operator.runtime, operator.ssh_timeout, &|_| ()).await {
+            Ok(session) => within(STEP_LIMIT, Box::pin(read(session))).await,
+            Err(error) => Err(cause_chain(&error)),
+        }
+    } else {
+        Err("the machine is stopped".to_owned())
     };
     let (health, shell) = match read {
         Ok(read) => read,

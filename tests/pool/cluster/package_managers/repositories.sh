@@ -73,7 +73,8 @@ become() {
   publish "$engine" 26.1.5 1
 }
 
-# Serves a signed repository under Docker's address, and prints the fingerprint of its key.
+# Serves a signed repository under Docker's address, and prints the fingerprint of its key. While
+# /srv/slow exists, its index takes 6 s.
 serve_docker_repository() {
   if [ "$(cat /srv/manager)" = apt ]; then
     top=/srv/www/linux/debian format=deb folder=/srv/www/linux/debian/pool
@@ -101,8 +102,13 @@ serve_docker_repository() {
   cat /srv/certificate.pem >>/etc/ssl/certs/ca-certificates.crt
   cp /srv/certificate.pem "/etc/ssl/certs/$(openssl x509 -hash -noout -in /srv/certificate.pem).0"
   python3 -c '
-import http.server, os, ssl
-server = http.server.ThreadingHTTPServer(("127.0.0.1", 443), http.server.SimpleHTTPRequestHandler)
+import http.server, os, ssl, time
+class Handler(http.server.SimpleHTTPRequestHandler):
+    def do_GET(self):
+        if os.path.exists("/srv/slow") and self.path.endswith(("InRelease", "repomd.xml")):
+            time.sleep(6)
+        super().do_GET()
+server = http.server.ThreadingHTTPServer(("127.0.0.1", 443), Handler)
 context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
 context.load_cert_chain("/srv/certificate.pem", "/srv/key.pem")
 server.socket = context.wrap_socket(server.socket, server_side=True)

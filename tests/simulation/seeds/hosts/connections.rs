@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fmt, io};
 
 use futures_util::future::BoxFuture;
-use hoist::bootstrap::{ScriptOutput, in_memory as ssh};
+use hoist::bootstrap::{ScriptOutput, SharedLogins, in_memory as ssh};
 use hoist_engine::in_memory as tcp;
 use hoist_simulated_engine::{Client, Fault, VirtualPool};
 use rustls::ServerConfig;
@@ -36,7 +36,11 @@ pub async fn run_as<T>(user: &str, machines: &Machines, work: impl Future<Output
     });
     let work = async {
         let connect = with_tls(tcp::current().unwrap(), machines.clone());
-        tcp::connecting_with(connect, ssh::connecting_with(log_in, work)).await
+        tcp::connecting_with(
+            connect,
+            ssh::connecting_with(log_in, SharedLogins::default().scope(work)),
+        )
+        .await
     };
     client.run(work).await
 }

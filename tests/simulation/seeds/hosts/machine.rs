@@ -21,6 +21,7 @@ pub const KEY: &str = "/etc/hoist/pki/server-key.pem";
 pub const NEXT_KEY: &str = "/etc/hoist/server-key.next";
 pub const RECORD: &str = "/etc/hoist/trust.json";
 pub const POOL_KEY: &str = "/etc/hoist/pool-key";
+pub const RULES: &str = "/etc/hoist/firewall.nft";
 pub const OPERATORS: &str = "/etc/hoist/operators.pem";
 /// The files that the engine reads when it starts.
 const ENGINE_FILES: [&str; 5] = [DAEMON_JSON, TCP_SOCKET, CA, CERTIFICATE, KEY];

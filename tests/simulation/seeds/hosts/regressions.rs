@@ -5,6 +5,7 @@ use hoist_simulated_engine::{Fault, PlannedFault};
 use super::run::{Planned, run_scenario};
 use super::scenarios::{HostCommand, HostScenario};
 use crate::seeds::commands::Ending;
+use crate::seeds::files::HOSTS;
 
 /// Checks that all faults happen and all invariants hold. Returns the end of the command that has
 /// met the faults, and the trace until then.
@@ -29,6 +30,22 @@ fn check(
     assert_eq!(report.faults.len(), planned, "the call of a fault was not sent");
     assert_eq!(report.violations, []);
     (ending, trace.split("again starts").next().unwrap().to_owned())
+}
+
+#[test]
+fn first_up_logs_in_once_and_closes_ports_before_the_cluster() {
+    let (ending, trace) = check(HostScenario::FirstHosts, &[], None);
+    assert_eq!(ending, Ending::Succeeded);
+    let (before_cluster, _) = trace.split_once("POST /swarm/init").unwrap();
+    for host in HOSTS {
+        assert_eq!(trace.matches(&format!("op1 > {host} SSH /login")).count(), 1, "{host}");
+        // They admit, check and store.
+        assert_eq!(
+            before_cluster.matches(&format!("> {host} SSH /firewall")).count(),
+            3,
+            "{host}"
+        );
+    }
 }
 
 #[test]
@@ -104,7 +121,8 @@ fn second_operator_changes_no_host_until_the_first_is_done() {
     let (meanwhile, _) = trace.split_once("op1 ends").unwrap();
     let of_second = || meanwhile.lines().filter(|line| line.contains("op2 > "));
     assert!(of_second().any(|line| line.contains("hoist-lock-_pool already exists")));
-    assert!(!of_second().any(|line| line.contains("POST /nodes/") || line.contains(" SSH ")));
+    let changes_host = |line: &str| line.contains(" SSH ") && !line.ends_with("/login") && !line.ends_with("/rules");
+    assert!(!of_second().any(|line| line.contains("POST /nodes/") || changes_host(line)));
 }
 
 #[test]

@@ -8,7 +8,7 @@ use hoist_simulated_engine::{Fault, Faults, PlannedFault, State, VirtualPool};
 use tokio::sync::Notify;
 
 use super::connections::run_as;
-use super::machine::{Machines, POOL_KEY};
+use super::machine::{Machines, POOL_KEY, RULES};
 use super::scenarios::{HostCommand, HostScenario, MOVABLE, Prepared, Start, machine_summary, summary};
 use crate::seeds::aged_pool::in_virtual_time;
 use crate::seeds::commands::{Ending, operator};
@@ -220,12 +220,15 @@ fn kill_at_change_of_node(pool: &VirtualPool, host: &'static str) {
     });
 }
 
-/// Deletes the pool key on the removed machine if a warning asks the operator to do so.
+/// Deletes the pool key or the rules on the removed machine if a warning asks the operator to do so.
 fn follow_hints(machines: &Machines, warnings: &[String]) {
-    let asks = |warning: &&String| warning.contains(&format!("delete {POOL_KEY}"));
-    for warning in warnings.iter().filter(asks) {
-        let host = HOSTS.iter().position(|host| warning.contains(host)).unwrap();
-        machines.with(host, |machine, _| machine.release());
+    for warning in warnings {
+        let host = || HOSTS.iter().position(|host| warning.contains(host)).unwrap();
+        if warning.contains(&format!("delete {POOL_KEY}")) {
+            machines.with(host(), |machine, _| machine.release());
+        } else if warning.contains("nft delete table") {
+            machines.with(host(), |machine, _| machine.files.remove(RULES));
+        }
     }
 }
 

@@ -8,6 +8,7 @@ macro_rules! provision {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
+    FirstBoot,
     Facts,
     ReadTrust,
     WriteTrust,
@@ -22,6 +23,8 @@ pub enum Kind {
     ClusterState,
     Restart,
     Usage,
+    Firewall,
+    Rules,
     Boot,
     Status,
     Reboot,
@@ -29,7 +32,8 @@ pub enum Kind {
 }
 
 /// The name of each script in traces and planned faults, and its text.
-const KNOWN: [(Kind, &str, &str); 18] = [
+const KNOWN: [(Kind, &str, &str); 21] = [
+    (Kind::FirstBoot, "first-boot", provision!("first-boot.sh")),
     (Kind::Facts, "facts", provision!("facts.sh")),
     (Kind::ReadTrust, "read-trust", provision!("pki/read-trust.sh")),
     (Kind::WriteTrust, "write-trust", provision!("pki/write-trust.sh")),
@@ -47,6 +51,8 @@ const KNOWN: [(Kind, &str, &str); 18] = [
     (Kind::ClusterNodes, "cluster-nodes", provision!("cluster-nodes.sh")),
     (Kind::ClusterState, "cluster-state", provision!("cluster-state.sh")),
     (Kind::Usage, "usage", provision!("usage.sh")),
+    (Kind::Firewall, "firewall", provision!("firewall/change.sh")),
+    (Kind::Rules, "rules", provision!("firewall/state.sh")),
     (Kind::Boot, "boot", provision!("patch/boot.sh")),
     (Kind::Status, "status", provision!("patch/status.sh")),
     (Kind::Reboot, "reboot", provision!("patch/reboot.sh")),

@@ -11,8 +11,8 @@ use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use super::machine::{
-    CA, CERTIFICATE, DAEMON_JSON, KEY, Machine, Machines, NEXT_KEY, OPERATORS, POOL_KEY, Package, RECORD, TCP_SOCKET,
-    UNFINISHED, Work, listen_address,
+    CA, CERTIFICATE, DAEMON_JSON, KEY, Machine, Machines, NEXT_KEY, OPERATORS, POOL_KEY, Package, RECORD, RULES,
+    TCP_SOCKET, UNFINISHED, Work, listen_address,
 };
 use super::script::{Kind, Script};
 use crate::seeds::files::HOSTS;
@@ -70,6 +70,10 @@ impl Shell {
             Kind::WriteTrust => self.write_trust(script).await?,
             Kind::Release => self.with(|machine, _| machine.release()),
             Kind::WriteFiles => self.write_files(script).await?,
+            Kind::Install if script.contains("echo \"source=") => {
+                self.pause(500..=3000).await?;
+                return Ok("source=distro\n".to_owned());
+            }
             Kind::Install => self.install(script).await?,
             Kind::Activate => self.activate(script).await?,
             Kind::FirstContainer => {
@@ -78,7 +82,9 @@ impl Shell {
             }
             Kind::Restart => self.restart(0).await?,
             Kind::Reboot => self.begin(Work::Rebooting).await?,
-            Kind::True => {}
+            Kind::Firewall => return self.firewall(script).await,
+            Kind::Rules => return Ok(self.with(|machine, _| machine.read(RULES).map_or("", |_| "loaded\n").to_owned())),
+            Kind::FirstBoot | Kind::True => {}
         }
         Ok(String::new())
     }
@@ -101,6 +107,25 @@ impl Shell {
         let is_unfinished = self.with(|machine, _| machine.read(UNFINISHED).is_some());
         let restart = if is_unfinished { "needs_restart=yes\n" } else { "" };
         Ok(format!("{restart}engine={VERSION}\n"))
+    }
+
+    /// Only rules that need no second login are simulated.
+    async fn firewall(&mut self, script: &Script) -> Result<String, Stop> {
+        let stored = self.with(|machine, _| machine.read(RULES).map(str::to_owned));
+        match (script.variable("action").as_str(), stored) {
+            ("check", Some(stored)) if stored.split("\nadd element").next() == Some(&script.variable("rules")) => {
+                return Ok("unchanged\n".to_owned());
+            }
+            ("check", _) | ("admit", None) => {}
+            ("store", _) => self.write(RULES, "600", &script.variable("rules")).await?,
+            ("admit", Some(stored)) => {
+                self.write(RULES, "600", &format!("{stored}\n{}", script.variable("rules")))
+                    .await?
+            }
+            ("leave" | "remove", _) => self.with(|machine, _| drop(machine.files.remove(RULES))),
+            (action, _) => panic!("simulated hosts do not know the action {action}"),
+        }
+        Ok(String::new())
     }
 
     async fn write_trust(&mut self, script: &Script) -> Result<(), Stop> {
@@ -311,7 +336,7 @@ fn facts(machine: &Machine, state: &State, host: usize) -> String {
     ));
     lines.extend(machine.read(UNFINISHED).map(|_| "pending=yes".to_owned()));
     lines.extend(state.cluster_of(name).map(|_| "in_cluster=yes".to_owned()));
-    lines.push(format!("listen={}", listen_address(&machine.files)));
+    lines.extend((machine.read(TCP_SOCKET)).map(|_| format!("listen={}", listen_address(&machine.files))));
     lines.extend((machine.read(FIRST_CONTAINER)).map(|record| format!("first_container={record}")));
     for unit in ["docker.service", "docker.socket", "docker-tcp.socket"] {
         let active = if is_active(machine, state, unit) { "" } else { "in" };

@@ -32,6 +32,6 @@ pub async fn connecting_with<T>(connect: Connect, work: impl Future<Output = T>)
     CONNECT.scope(connect, work).await
 }
 
-pub(super) fn current() -> Option<Connect> {
+pub(in crate::ssh) fn current() -> Option<Connect> {
     CONNECT.try_with(Arc::clone).ok()
 }

@@ -35,7 +35,8 @@ fn recorded_backup_brings_its_certificates() {
         let restoring = session.command("restore", async |operator| {
             backups::restore_own(&project, operator).await?;
             let manager = pool::reached(&project, operator).await?.engines.manager.unwrap();
-            assert_eq!(manager.configs(&[labels::FORMAT]).await?[0].labels[labels::FORMAT], "2");
+            let markers = manager.configs(&[labels::FORMAT]).await?;
+            assert!(markers.iter().any(|marker| marker.labels[labels::FORMAT] == "2"));
             manager
                 .store_attempts(&serde_json::from_str(ATTEMPTS).unwrap(), None)
                 .await?;

@@ -46,9 +46,9 @@ fn dependencies_run_once_and_in_order_but_not_at_up() {
         assert!(lab.started().is_empty());
         assert_eq!(lab.before_report(JOBS).await, Ending::Succeeded);
         assert_eq!(lab.started(), ["fetch", "clean", "load"]);
-        let changes = lab.world.pool.changes();
+        let changes = lab.changes();
         lab.up(UpOptions::default()).await;
-        assert_eq!(lab.world.pool.changes(), changes);
+        assert_eq!(lab.changes(), changes);
     });
 }
 

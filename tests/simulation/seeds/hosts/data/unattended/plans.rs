@@ -29,11 +29,19 @@ impl Lab {
         let read = self.connected(async |engine| {
             let labels_of = async |name| engine.service(name).await.unwrap().unwrap().labels;
             let markers = engine.configs(&[labels::FORMAT]).await.unwrap();
-            let format = markers.iter().map(|own| own.labels[labels::FORMAT].clone()).max();
+            let formats = markers.iter().map(|own| own.labels[labels::FORMAT].clone());
+            // The firewalls have raised it to 10.
+            let format = formats.filter(|format| format != "10").max();
             let job = labels_of("shop_tick").await[labels::JOB].clone();
             (job, labels_of("hoist-controller").await, format.unwrap())
         });
         read.await.unwrap()
+    }
+
+    /// Returns the number of calls and scripts that may have changed the pool.
+    pub fn changes(&self) -> u64 {
+        let only_reads = |line: &&String| line.ends_with("SSH /login") || line.ends_with("SSH /rules");
+        self.world.pool.changes() - self.world.pool.trace().iter().filter(only_reads).count() as u64
     }
 
     pub async fn problems(&mut self) -> String {
@@ -107,9 +115,9 @@ fn controller_exists_while_it_has_a_duty() {
 #[test]
 fn saved_pool_gets_its_jobs_and_backups_back() {
     deployed(1, DB, BACKUP, async |lab| {
-        let changes = lab.world.pool.changes();
+        let changes = lab.changes();
         lab.up(UpOptions::default()).await;
-        assert_eq!(lab.world.pool.changes(), changes);
+        assert_eq!(lab.changes(), changes);
         // The revision of this command takes the rest from the one before.
         lab.write(&DB.replace("17", "18"), "");
         assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
@@ -210,9 +218,9 @@ fn only_a_list_of_schedules_needs_format_4() {
         recorded[labels::JOB]["controller_image"] = "own".into();
         assert_eq!((job, &*format), (recorded[labels::JOB].to_string(), "4"));
         assert_ne!(controller[labels::CONFIG_HASH], former[labels::CONFIG_HASH]);
-        let changes = lab.world.pool.changes();
+        let changes = lab.changes();
         lab.up(UpOptions::default()).await;
-        assert_eq!(lab.world.pool.changes(), changes);
+        assert_eq!(lab.changes(), changes);
 
         lab.control(5).await;
         assert!(!lab.problems().await.contains("too old"));
