@@ -33,7 +33,7 @@ mod membership;
 mod newest_engine;
 mod overlay_networks;
 mod package_managers;
-mod paths;
+pub mod paths;
 mod pipelines;
 mod power_loss;
 mod pre_start;

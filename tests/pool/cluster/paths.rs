@@ -7,7 +7,7 @@ use crate::bare_hosts;
 use crate::cluster::empty_project;
 
 /// The probes need no ESP in the kernel. `tests/vm` has the real one.
-const CLAIM_ESP: &str =
+pub const CLAIM_ESP: &str =
     "mkdir -p /lib/modules/$(uname -r) && echo net/esp4.ko >/lib/modules/$(uname -r)/modules.builtin";
 /// Writes another version of the same length into the program.
 const CLAIM_VERSION: &str =
