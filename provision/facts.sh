@@ -112,12 +112,18 @@ while [ "$seconds" -lt 90 ] && systemctl list-jobs --no-legend docker.service do
   seconds=$((seconds + 1))
 done
 content() { if [ -e "$2" ]; then echo "$1=$(base64 <"$2" | tr -d '\n')"; fi; }
-# Call `stat` and `sha256sum` once for all files, because this script runs often.
-set -- /etc/systemd/system/docker-tcp.socket /etc/systemd/system/docker.service.d/hoist.conf \
+# Call `stat` and `sha256sum` once for all files, because this script runs often. The `sha256sum` of
+# uutils can stop at a missing one.
+set --
+for file in /etc/systemd/system/docker-tcp.socket /etc/systemd/system/docker.service.d/hoist.conf \
   /etc/hoist/daemon-settings.json /etc/hoist/pki/ca.pem \
-  /etc/systemd/system/docker.service.d/hoist-cleanup.conf
-stat -c 'mode=%a %u %n' "$@" 2>/dev/null
-sha256sum "$@" 2>/dev/null | sed 's/^/digest=/'
+  /etc/systemd/system/docker.service.d/hoist-cleanup.conf; do
+  if [ -e "$file" ]; then set -- "$@" "$file"; fi
+done
+if [ "$#" != 0 ]; then
+  stat -c 'mode=%a %u %n' "$@"
+  sha256sum "$@" | sed 's/^/digest=/'
+fi
 content daemon_json /etc/docker/daemon.json
 content daemon_settings /etc/hoist/daemon-settings.json
 if [ -e /etc/hoist/unfinished ]; then echo pending=yes; fi

@@ -159,7 +159,9 @@ fn whole_firewall(pool: &Pool) {
         "firewall: true, allow: [{}], open_ports: [5000/tcp]",
         servers.spare_address(1)
     ));
-    assert_eq!(pool.logins_of(&["up"]).0, [2; 3]);
+    let (logins, messages) = pool.logins_of(&["up"]);
+    assert_eq!(logins, [2; 3]);
+    assert!(!messages.contains("engine restart"), "{messages}");
     assert_eq!(pool.arrivals(), [0; 3]);
     for (port, code) in [(5000, 0), (5001, 124)] {
         let connect = format!("timeout 2 bash -c ': </dev/tcp/{}/{port}'", servers.address(0));
