@@ -3,20 +3,20 @@
 # shellcheck shell=sh
 if has_rules; then echo loaded; fi
 
-# The engine has a namespace for each overlay network in use. For an encrypted one, it marks outgoing
-# packets for IPsec, and drops incoming ones without it. A reload of firewalld deletes both rules.
+# The engine has a namespace for each overlay network in use, named after the start of its id. For an
+# encrypted one, it marks outgoing packets for IPsec, and drops incoming ones without it.
 set -- /run/docker/netns/[0-9]*-*
 # With the backend `nftables`, the engine has a table of its own.
 if [ ! -e "$1" ] || nft list tables 2>/dev/null | grep -q docker-overlay; then exit 0; fi
-networks=$(timeout 10 docker network ls --quiet --filter driver=overlay)
-encrypted=$(for network in $networks; do
-  # The variables are those of Go's template.
-  # shellcheck disable=SC2016
-  timeout 10 docker network inspect "$network" --format '{{range $key, $_ := .Options}}{{if eq $key "encrypted"}}
-    {{- $.Id}} {{$.Name}} {{index $.Options "com.docker.network.driver.overlay.vxlanid_list"}}{{end}}{{end}}' ||
-    # The network may have been removed meanwhile.
-    timeout 10 docker version >/dev/null
-done)
+for namespace; do
+  shift
+  set -- "$@" "${namespace##*-}"
+done
+# The variables are those of Go's template. A network may have been removed meanwhile.
+# shellcheck disable=SC2016
+encrypted=$(timeout 10 docker network inspect "$@" --format '{{range $key, $_ := .Options}}{{if eq $key "encrypted"}}
+  {{- printf "%.9s" $.Id}} {{$.Name}} {{index $.Options "com.docker.network.driver.overlay.vxlanid_list"}}{{end}}{{end}}' ||
+  timeout 5 docker version >/dev/null)
 if [ -z "$encrypted" ]; then exit 0; fi
 chains() { "$1" -w -t mangle -S OUTPUT && "$1" -w -S INPUT; }
 # A kernel may lack IPv6.
@@ -25,14 +25,11 @@ rules=$(chains iptables && { chains ip6tables 2>/dev/null || true; })
 # has_rule VNI TARGET: the match is BPF, or `u32` in old engines.
 has_rule() { echo "$rules" | grep -E "21 1 0 $1,|=$(printf '0x%x' $(($1 << 8)))\"" | grep -q -e "-j $2"; }
 
-echo "$encrypted" | while read -r id name numbers; do
-  for namespace; do
-    own=${namespace#/run/docker/netns/*-}
-    case $id in "$own"*) ;; *) continue ;; esac
-    # A subnet gets its rules with its first container.
-    for number in $(echo "$numbers" | tr , ' '); do
-      if has_rule "$number" MARK && has_rule "$number" DROP; then continue 2; fi
-    done
-    if [ -e "$namespace" ]; then echo "unencrypted $name"; fi
+echo "$encrypted" | grep . | while read -r id name numbers; do
+  # A subnet gets its rules with its first container.
+  for number in $(echo "$numbers" | tr , ' '); do
+    if has_rule "$number" MARK && has_rule "$number" DROP; then continue 2; fi
   done
+  set -- /run/docker/netns/[0-9]*-"$id"*
+  if [ -e "$1" ]; then echo "unencrypted $name"; fi
 done

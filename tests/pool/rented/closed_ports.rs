@@ -92,10 +92,13 @@ fn rules_come_without_a_restart_or_a_lost_request(pool: &Pool) {
     let (sender, page) = (&servers.hosts[1].id, format!("{}:8080", servers.address(0)));
     std::thread::scope(|scope| {
         let requests = scope.spawn(|| {
-            let rounds = (0..2000).take_while(|_| !is_done.load(Ordering::Relaxed));
-            rounds
-                .map(|_| (inside(sender, &request), get(&page, "/hostname").unwrap()))
-                .count()
+            let mut answered = 0;
+            while answered < 2000 && !is_done.load(Ordering::Relaxed) {
+                inside(sender, &request);
+                get(&page, "/hostname").unwrap();
+                answered += 1;
+            }
+            answered
         });
         let up = project.run(&["up"]);
         is_done.store(true, Ordering::Relaxed);
