@@ -53,10 +53,11 @@ case ${action:?} in
     ;;
   admit)
     if grep -qsxF "# pool ${pool:?}" "$stored" && grep -q 'set hosts4' "$stored"; then
-      former=$(cat "$stored")
-      new=$(printf '%s\n' "${rules:?}" | grep -vxFf "$stored" || true)
       # A new member must stay one if this host reboots before it has its next rules.
-      write "$stored" 0600 "$(printf '%s\n' "$former" "$new")"
+      new=$(printf '%s\n' "${rules:?}" | grep ' hosts[46] ' | while read -r _ _ _ _ set _ address _; do
+        grep " $set " "$stored" | grep -qF -e " $address," -e " $address " || echo "add element inet hoist $set { $address }"
+      done)
+      if [ -n "$new" ]; then write "$stored" 0600 "$(cat "$stored" && echo "$new")"; fi
       if nft list set inet hoist hosts4 >/dev/null 2>&1; then load; fi
     fi
     ;;

@@ -50,7 +50,10 @@ impl Joining<'_> {
         let addresses = self.ready_addresses();
         let has_newcomers =
             (addresses.iter()).any(|address| nodes.iter().all(|node| node.address != address.to_string()));
-        let absent = if has_newcomers { self.absent } else { &[] };
+        let may_be_member = |host: &&Host| {
+            project.pool.firewall.enabled.is_some() || ObservedNode::of_host(nodes, &host.name).is_some()
+        };
+        let absent = self.absent.iter().filter(|host| has_newcomers && may_be_member(host));
         let listed = self.ready.iter().map(|ready| &ready.host).chain(absent);
         let may_have_rules =
             |host: &&Host| host.provider == ProviderKind::Ssh || project.pool.firewall.enabled.is_some();
