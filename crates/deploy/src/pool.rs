@@ -107,6 +107,8 @@ pub struct PoolSurvey {
     pub nodes: Vec<ObservedNode>,
     /// Existing hosts that need a bootstrap, with the reason.
     pub unready: Vec<(Host, Reason)>,
+    /// Hosts whose firewall rules a bootstrap restores. A survey does not log in, so it cannot find them.
+    pub(crate) without_rules: Vec<(Host, Reason)>,
     /// Surplus hosts that stay because they hold data.
     pub held: Vec<RetainedHost>,
     /// Hosts that are not replaced because they hold data.
@@ -145,7 +147,22 @@ impl PoolSurvey {
 
     /// Surveys the pool once more, with the same providers.
     pub(crate) async fn again(&self, project: &Project, operator: &Operator) -> Result<PoolSurvey, DeployError> {
-        surveying::survey_with(project, operator, &self.providers).await
+        let mut survey = surveying::survey_with(project, operator, &self.providers).await?;
+        survey.add_without_rules(self.without_rules.clone());
+        Ok(survey)
+    }
+
+    /// Makes those of `hosts` unready that stay in the pool.
+    pub(crate) fn add_without_rules(&mut self, hosts: Vec<(Host, Reason)>) {
+        for (host, why) in hosts {
+            let kept = self.difference.keep.iter().find(|kept| kept.name == host.name);
+            if let Some(kept) = kept
+                && self.unready.iter().all(|(other, _)| other.name != host.name)
+            {
+                self.unready.push((kept.clone(), why.clone()));
+            }
+            self.without_rules.push((host, why));
+        }
     }
 
     /// If no engine answers, queries the hosts over SSH for differences in their settings. This

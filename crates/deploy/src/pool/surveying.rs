@@ -141,6 +141,7 @@ pub(super) async fn survey_with(
         quorum,
         nodes,
         unready,
+        without_rules: Vec::new(),
         tunnels,
         providers,
         certificate_store,

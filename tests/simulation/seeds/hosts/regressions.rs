@@ -1,9 +1,13 @@
 //! Repeats the faults with which seeds have found bugs in changes of hosts.
 
+use std::time::Duration;
+
 use hoist_simulated_engine::{Fault, PlannedFault};
 
+use super::machine::{Machines, RULES};
 use super::run::{Planned, run_scenario};
 use super::scenarios::{HostCommand, HostScenario};
+use crate::seeds::aged_pool::in_virtual_time;
 use crate::seeds::commands::Ending;
 use crate::seeds::files::HOSTS;
 
@@ -123,6 +127,30 @@ fn second_operator_changes_no_host_until_the_first_is_done() {
     assert!(of_second().any(|line| line.contains("hoist-lock-_pool already exists")));
     let changes_host = |line: &str| line.contains(" SSH ") && !line.ends_with("/login") && !line.ends_with("/rules");
     assert!(!of_second().any(|line| line.contains("POST /nodes/") || changes_host(line)));
+}
+
+#[test]
+fn lost_rules_are_restored_after_waiting_for_the_lock() {
+    let prepared = HostScenario::Reboot.prepared();
+    in_virtual_time(async {
+        let machines = Machines::new(&prepared.before.hosts, 0, 200..=400);
+        machines.with(2, |machine, _| machine.files.remove(RULES));
+        let run = async |command: HostCommand, user, name: &str, delay| {
+            let (mut project, state) = ((*prepared.project).clone(), prepared.before.state_directory());
+            project.name = name.to_owned();
+            tokio::time::sleep(Duration::from_secs(delay)).await;
+            command.run(user, &project.into(), &machines, state.path()).await.0
+        };
+        // After a wait for the lock of its own project, a command starts from the beginning.
+        let endings = tokio::join!(
+            run(HostCommand::Reboot, "op1", "shop", 0),
+            run(HostCommand::HostsUp, "op2", "blog", 20)
+        );
+        let trace = machines.pool.trace().join("\n");
+        assert_eq!(endings, (Ending::Succeeded, Ending::Succeeded), "{trace}");
+        assert!(trace.contains("hoist-lock-_pool already exists"), "{trace}");
+        assert!(machines.with(2, |machine, _| machine.read(RULES).is_some()), "{trace}");
+    });
 }
 
 #[test]

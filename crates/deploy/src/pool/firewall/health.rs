@@ -96,7 +96,7 @@ pub(crate) async fn add_unready(project: &Project, operator: &Operator, survey: 
             _ => {}
         }
     }
-    survey.unready.extend(restorable);
+    survey.add_without_rules(restorable);
 }
 
 /// Makes the next `status` ask the hosts.
