@@ -230,11 +230,6 @@ impl ConfigRun<'_> {
             given => given.split(',').collect(),
         };
         names.sort_unstable();
-        let platform = self
-            .files
-            .variables()
-            .get("DOCKER_DEFAULT_PLATFORM")
-            .map(String::as_str);
         let mut lines = String::new();
         for name in names {
             let Some(service) = loaded.canonical.service(name) else {
@@ -243,7 +238,7 @@ impl ConfigRun<'_> {
                     hint: Some("run `hoist config --services` to list the services".to_owned()),
                 });
             };
-            let hash = service_hash::hash(&service, platform.filter(|platform| !platform.is_empty()));
+            let hash = service_hash::hash(&service, loaded.project.default_platform.as_deref());
             lines.push_str(&format!("{name} {hash}\n"));
         }
         Ok(lines)

@@ -99,6 +99,9 @@ pub struct Project {
     pub environment: Environment,
     /// The values from files of SOPS.
     pub encrypted: Encrypted,
+    /// The value of `DOCKER_DEFAULT_PLATFORM`.
+    #[doc(hidden)]
+    pub default_platform: Option<String>,
 }
 
 /// A service in canonical form. Each field has the name of its attribute in the Compose

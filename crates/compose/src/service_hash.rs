@@ -68,7 +68,8 @@ fn hash_by(service: &Value, platform: Option<&str>, generation: Generation) -> S
 /// Returns the hash of a service's containers. It includes the ids of the containers that share
 /// their namespaces or volumes, which `container_of` returns by service.
 pub fn of_container(project: &Project, service: &str, container_of: impl Fn(&str) -> Option<String>) -> Option<String> {
-    Some(hash(&with_partners(project, service, container_of)?, None))
+    let service = with_partners(project, service, container_of)?;
+    Some(hash(&service, project.default_platform.as_deref()))
 }
 
 /// Returns whether docker compose 2 or 5 gives this hash to the containers of a service.
@@ -81,7 +82,7 @@ pub fn is_of_container(
     with_partners(project, service, container_of).is_some_and(|service| {
         [Generation::Two, Generation::Five]
             .into_iter()
-            .any(|generation| hash_by(&service, None, generation) == found)
+            .any(|generation| hash_by(&service, project.default_platform.as_deref(), generation) == found)
     })
 }
 

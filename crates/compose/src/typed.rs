@@ -108,6 +108,7 @@ pub fn project(
         places: Places::of(Arc::clone(&tree)),
         environment,
         encrypted: Default::default(),
+        default_platform: (frame.variables.get("DOCKER_DEFAULT_PLATFORM").cloned()).filter(|own| !own.is_empty()),
         name: frame.name,
         directory: frame.directory,
         files: frame.files,

@@ -1,6 +1,10 @@
-//! Finds the engines that `x-build` names, and the images that they have built.
+//! Finds the engines that build for the platforms of the hosts, and the images that they have built.
+//!
+//! That concerns images with `x-build`, and *foreign* ones: a host cannot run what this machine builds
+//! by default.
 
 pub(crate) mod deployed;
+pub(crate) mod foreign;
 pub(crate) mod inputs;
 
 use std::collections::BTreeMap;
@@ -9,21 +13,23 @@ use std::time::Duration;
 use futures_util::future::{join_all, try_join_all};
 use jiff::Timestamp;
 
+use self::foreign::OwnEngine;
 use super::error::DeployError;
 use super::operator::Operator;
+use crate::state::built_from;
 use hoist_compose::{Project, Service};
 use hoist_engine::context::ContextInputs;
 use hoist_engine::error::cause_chain;
 use hoist_engine::images::ImageProperties;
 use hoist_engine::observation::{ObservedBuild, ObservedNode};
-use hoist_engine::{Engine, EngineError, Engines, ImageName};
+use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation};
 use hoist_plan::resources::builders::{self, Builder};
 use hoist_plan::resources::{images, own_names, platforms};
 
 /// Time limit for the answer of a builder.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 
-/// The builds of the images with `x-build`, by the image's name in the Compose file.
+/// The builds of foreign images and of those with `x-build`, by the image's name in the Compose file.
 #[derive(Clone, Default)]
 pub(super) struct Builders(BTreeMap<ImageName, PlatformBuilds>);
 
@@ -47,6 +53,8 @@ pub(super) struct PlatformBuild {
     pub built: Option<BuiltImage>,
     /// The hosts of this platform.
     pub hosts: Vec<String>,
+    /// Why Hoist has chosen the builder of a foreign image.
+    pub choice: Option<foreign::Choice>,
 }
 
 #[derive(Clone)]
@@ -71,28 +79,66 @@ impl Builders {
         Ok(())
     }
 
-    /// Queries the builders. Makes no call if no service has `x-build`.
-    pub(super) async fn find(project: &Project, operator: &Operator, engines: &Engines) -> Result<Self, DeployError> {
+    /// Queries the builders. Only with `here`, the operator's engine, an image can be foreign. Makes no
+    /// call if nothing is built.
+    pub(super) async fn find(
+        project: &Project,
+        operator: &Operator,
+        engines: &Engines,
+        here: Option<&Engine>,
+    ) -> Result<Self, DeployError> {
         Self::check(project, operator)?;
-        let services: Vec<(&Service, &str)> = with_builder(project).collect();
-        if services.is_empty() {
+        let here = here.filter(|_| engines.manager.is_some() && deployed::built_here(project).next().is_some());
+        if with_builder(project).next().is_none() && here.is_none() {
             return Ok(Self::default());
         }
-        let nodes = match &engines.manager {
-            Some(manager) => manager.nodes().await?,
-            None => Vec::new(),
+        let work = async {
+            let nodes = match &engines.manager {
+                Some(manager) => manager.nodes().await?,
+                None => Vec::new(),
+            };
+            let here = match here {
+                Some(engine) => OwnEngine::if_needed(project, engine, &nodes).await?,
+                None => None,
+            };
+            let search = Search {
+                project,
+                operator,
+                engines,
+                nodes: &nodes,
+            };
+            let named = with_builder(project).map(|(service, name)| (service, Chooser::File(name)));
+            let foreign =
+                (here.iter()).flat_map(|here| here.foreign.iter().map(move |one| (*one, Chooser::Hoist(here))));
+            let all = Vec::from_iter(named.chain(foreign));
+            try_join_all(
+                all.into_iter()
+                    .map(|(service, chooser)| search.builds(service, chooser)),
+            )
+            .await
         };
-        let search = Search {
-            project,
-            operator,
-            engines,
-            nodes: &nodes,
-        };
-        let found = services.into_iter().map(async |(service, name)| {
-            Ok::<_, EngineError>((images::name(project, service), search.builds(service, name).await?))
-        });
-        let found = operator.unless_interrupted("builders", try_join_all(found)).await??;
+        let found = operator.unless_interrupted("builders", work).await??;
         Ok(Builders(found.into_iter().collect()))
+    }
+
+    /// Forgets the foreign images that another machine has built on a host. Their sources are unknown,
+    /// so they must not spare this machine a build that it would make on its own engine.
+    pub(super) fn without_builds_of_others(mut self, operator: &Operator) -> Self {
+        for builds in self.0.values_mut() {
+            for part in &mut builds.parts {
+                let is_on_host = part.choice.as_ref().is_some_and(|choice| choice.is_on_host);
+                let is_of_other =
+                    |built: &mut BuiltImage| is_on_host && !built_from::is_own(operator, &part.name, &built.id);
+                if part.built.take_if(is_of_other).is_some() {
+                    builds.exact = None;
+                }
+            }
+        }
+        self
+    }
+
+    pub(super) fn has(&self, project: &Project, service: &Service) -> bool {
+        self.0.contains_key(&images::name(project, service))
     }
 
     pub(super) fn with(mut self, more: Option<Builders>) -> Self {
@@ -110,10 +156,18 @@ impl Builders {
         exact.filter(|name| !name.is_id())
     }
 
-    /// Returns the builds as input for the planner. Without a pool, the only engine gets each image
+    /// Adds the builds as input for the planner. Without a pool, the only engine gets each image
     /// right after its build, so the planner needs to know nothing.
-    pub(super) fn observed(&self, project: &Project) -> BTreeMap<ImageName, ObservedBuild> {
-        self.all().filter(|_| !project.hosts.is_empty()).collect()
+    pub(super) fn add_to(&self, project: &Project, observed: &mut Observation) {
+        for (image, build) in self.all().filter(|_| !project.hosts.is_empty()) {
+            // Hosts with another image store than this machine know its build only by an alias.
+            let alias = observed.builds.get(&image).and_then(|known| known.exact.as_ref());
+            let is_same =
+                |(alias, id): (&ImageName, &ImageName)| own_names::is_of_builds(alias.as_str(), &[id.as_str()]);
+            if !alias.zip(build.exact.as_ref()).is_some_and(is_same) {
+                observed.builds.insert(image, build);
+            }
+        }
     }
 
     /// Returns the builds as plain data.
@@ -154,6 +208,13 @@ pub(super) async fn platform_of(engine: &Engine) -> Result<String, EngineError> 
     Ok(platforms::own(&system, &machine))
 }
 
+/// Who names the builder of an image.
+#[derive(Clone, Copy)]
+enum Chooser<'a> {
+    File(&'a str),
+    Hoist(&'a OwnEngine<'a>),
+}
+
 struct Search<'a> {
     project: &'a Project,
     operator: &'a Operator,
@@ -162,11 +223,15 @@ struct Search<'a> {
 }
 
 impl Search<'_> {
-    async fn builds(&self, service: &Service, builder: &str) -> Result<PlatformBuilds, EngineError> {
+    async fn builds(
+        &self,
+        service: &Service,
+        chooser: Chooser<'_>,
+    ) -> Result<(ImageName, PlatformBuilds), EngineError> {
         let (project, image) = (self.project, images::name(self.project, service));
         let only = self.engines.hosts.values().next().filter(|_| project.hosts.is_empty());
-        let needed = match (only, &service.platform) {
-            (Some(_), Some(platform)) => [(platform.clone(), Vec::new())].into(),
+        let needed = match (only, platforms::of_service(project, service)) {
+            (Some(_), Some(platform)) => [(platform.to_owned(), Vec::new())].into(),
             (Some(only), None) => [(platform_of(only).await?, Vec::new())].into(),
             (None, _) => builders::needed_platforms(project, service, self.nodes),
         };
@@ -176,7 +241,19 @@ impl Search<'_> {
                 true => image.clone(),
                 false => own_names::of_platform(&project.name, &image, &platform),
             };
-            let (engine, built) = match self.choose(builder, &name, &platform).await {
+            let (builder, shown, choice) = match chooser {
+                Chooser::File(name) => (Builder::named(project, name), name, None),
+                Chooser::Hoist(here) => {
+                    let choice = here.choose(project, &platform);
+                    let builder = if choice.is_on_host {
+                        Builder::Pool
+                    } else {
+                        Builder::Local
+                    };
+                    (builder, platform.as_str(), Some(choice))
+                }
+            };
+            let (engine, built) = match self.choose(builder, shown, &name, &platform).await {
                 Ok((engine, built)) => (Ok(engine), built),
                 Err(reason) => (Err(reason), None),
             };
@@ -190,6 +267,7 @@ impl Search<'_> {
                 engine,
                 built,
                 hosts,
+                choice,
             })
         });
         let parts = try_join_all(parts).await?;
@@ -199,7 +277,7 @@ impl Search<'_> {
             Some([id]) => Some(ImageName::parse(id)),
             Some(ids) => Some(own_names::of_builds(&project.name, &image, ids)),
         };
-        Ok(PlatformBuilds { parts, exact })
+        Ok((image, PlatformBuilds { parts, exact }))
     }
 
     /// Returns the engine that builds for a platform, and its image.
@@ -208,11 +286,12 @@ impl Search<'_> {
     /// that build therefore cannot bring back an older image.
     async fn choose(
         &self,
-        builder: &str,
+        builder: Builder<'_>,
+        shown: &str,
         name: &ImageName,
         platform: &str,
     ) -> Result<(Engine, Option<BuiltImage>), String> {
-        let candidates = match Builder::named(self.project, builder) {
+        let candidates = match builder {
             Builder::Local => vec![self.operator.local_engine().map_err(|error| cause_chain(&error))?],
             Builder::Context(name) => vec![context_engine(self.operator, name).map_err(|error| cause_chain(&error))?],
             hosts => (hosts.hosts(self.nodes, platform).into_iter())
@@ -220,7 +299,7 @@ impl Search<'_> {
                 .collect(),
         };
         let answers = join_all(candidates.iter().map(|engine| built_image(engine, name, platform))).await;
-        let mut reason = format!("the pool has no running host for `{builder}`");
+        let mut reason = format!("the pool has no running host for `{shown}`");
         let mut answered = Vec::new();
         for (engine, answer) in candidates.into_iter().zip(answers) {
             match answer {

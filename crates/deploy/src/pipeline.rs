@@ -260,6 +260,8 @@ struct Run<'a> {
     built: Vec<ImageName>,
     /// The images of the hosts that make builds on this machine needless.
     deployed_builds: Option<Builders>,
+    /// Builds on this machine wait for the hosts, whose platforms they may need.
+    builds_late: bool,
     /// The images that need no build and no pull.
     promoted: Promoted,
     /// The number of changes, without those of hosts.
@@ -269,5 +271,9 @@ struct Run<'a> {
 impl Run<'_> {
     fn is_dry_run(&self) -> bool {
         self.lock.is_none()
+    }
+
+    fn must_build(&self) -> bool {
+        !self.is_dry_run() && self.deployed_builds.is_none()
     }
 }

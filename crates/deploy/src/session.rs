@@ -164,7 +164,7 @@ impl Session {
             self.observe_promoted(last.as_ref(), &mut observed).await?;
             observed.decrypted = last.map(|own| own.decrypted).unwrap_or_default();
             observed.pulled.clone_from(&self.pulled);
-            observed.builds.extend(self.builders.observed(project));
+            self.builders.add_to(project, &mut observed);
             bind_copies::observe(engines, &project.name, &self.contents, &mut observed).await?;
             crate::data::observe(project, &self.operator, engines, self.intent.as_ref(), &mut observed).await?;
             if let Some(intent) = self.intent.as_ref().filter(|_| self.is_dry_run) {

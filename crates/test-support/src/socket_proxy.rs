@@ -1,4 +1,4 @@
-//! Forwards connections to a Unix socket, such as that of an engine, and interrupts them.
+//! Forwards connections to a Unix socket, such as that of an engine, and interrupts or changes them.
 
 use std::io::{Read, Write};
 use std::net::Shutdown;
@@ -8,6 +8,9 @@ use std::sync::{Arc, Mutex};
 use std::thread::spawn;
 
 use tempfile::TempDir;
+
+/// Pairs of a text and its replacement, which has the same length.
+type Replacements = &'static [(&'static str, &'static str)];
 
 /// A proxy to a Unix socket. It counts the connections and can close them.
 #[derive(Debug)]
@@ -36,15 +39,20 @@ impl SocketProxy {
     /// Starts a proxy that closes each connection as soon as the client has sent more than `limit`
     /// bytes.
     pub fn closing_after(limit: usize, target: &Path) -> SocketProxy {
-        SocketProxy::closing(usize::MAX, limit, target)
+        SocketProxy::with(usize::MAX, limit, &[], target)
     }
 
     /// Does the same as [`SocketProxy::closing_after`], but closes only one connection.
     pub fn closing_once_after(limit: usize, target: &Path) -> SocketProxy {
-        SocketProxy::closing(1, limit, target)
+        SocketProxy::with(1, limit, &[], target)
     }
 
-    fn closing(times: usize, limit: usize, target: &Path) -> SocketProxy {
+    /// Starts a proxy that replaces texts in the answers of the server.
+    pub fn replacing(replacements: Replacements, target: &Path) -> SocketProxy {
+        SocketProxy::with(0, usize::MAX, replacements, target)
+    }
+
+    fn with(times: usize, limit: usize, replacements: Replacements, target: &Path) -> SocketProxy {
         let folder = tempfile::Builder::new().prefix("hoist-proxy-").tempdir().unwrap();
         let listener = UnixListener::bind(folder.path().join("socket")).unwrap();
         let connections = Arc::new(Mutex::new(Connections::default()));
@@ -66,14 +74,14 @@ impl SocketProxy {
                     connections.closed += usize::from(closes);
                     closes
                 };
-                spawn(move || forward(client, to_server, must_close));
+                spawn(move || forward(client, to_server, &[], must_close));
                 let connections = Arc::clone(&accepted);
                 let measure = move |answered: usize| {
                     let mut connections = connections.lock().unwrap();
                     connections.longest_answers = connections.longest_answers.max(answered);
                     false
                 };
-                spawn(move || forward(server, to_client, measure));
+                spawn(move || forward(server, to_client, replacements, measure));
             }
         });
         SocketProxy { folder, connections }
@@ -118,7 +126,7 @@ fn close(socket: &UnixStream) {
     let _ = socket.shutdown(Shutdown::Both);
 }
 
-fn forward(mut from: UnixStream, mut to: UnixStream, must_close: impl Fn(usize) -> bool) {
+fn forward(mut from: UnixStream, mut to: UnixStream, replacements: Replacements, must_close: impl Fn(usize) -> bool) {
     let mut buffer = [0; 16 * 1024];
     let mut sent = 0;
     while let Ok(length) = from.read(&mut buffer) {
@@ -127,6 +135,14 @@ fn forward(mut from: UnixStream, mut to: UnixStream, must_close: impl Fn(usize) 
             close(&from);
             close(&to);
             break;
+        }
+        for (old, new) in replacements {
+            if let Some(start) = buffer[..length]
+                .windows(old.len())
+                .position(|part| part == old.as_bytes())
+            {
+                buffer[start..][..old.len()].copy_from_slice(new.as_bytes());
+            }
         }
         if length == 0 || to.write_all(&buffer[..length]).is_err() {
             break;
@@ -148,7 +164,7 @@ mod tests {
             for client in listener.incoming() {
                 let client = client.unwrap();
                 let back = duplicate(&client);
-                spawn(move || forward(client, back, |_| false));
+                spawn(move || forward(client, back, &[], |_| false));
             }
         });
         (folder, socket)

@@ -54,8 +54,8 @@ fn target(project: &Project, service: &Service, build: &Build, push: bool) -> Va
     let limits = build.ulimits.iter();
     let limits = limits.map(|(name, limit)| format!("{name}={}:{}", limit.soft, limit.hard));
     let platforms = match build.platforms.as_slice() {
-        [] => service.platform.as_slice(),
-        platforms => platforms,
+        [] => Vec::from_iter(service.platform.as_ref().or(project.default_platform.as_ref())),
+        platforms => Vec::from_iter(platforms),
     };
     let is_pushed = push && service.image.is_some();
     let mut target = json!({

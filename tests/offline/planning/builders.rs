@@ -54,6 +54,36 @@ fn only_the_platforms_of_eligible_hosts_are_built() {
 }
 
 #[test]
+fn image_is_foreign_only_if_a_host_cannot_run_the_usual_build() {
+    let foreign = |own: &str, default: Option<&str>, attributes: &str| {
+        let mut project = project(&format!(
+            "{HOSTS}services: {{base: {{build: .}}, web: {{{attributes}}}}}"
+        ));
+        project.default_platform = default.map(str::to_owned);
+        builders::is_foreign(&project, &project.services["web"], &mixed(), own)
+    };
+    let on_lab = "deploy: {placement: {constraints: [node.platform.arch == x86_64]}}";
+    let built_for_lab = format!("build: ., {on_lab}");
+    assert!(foreign("linux/amd64", None, "build: ."));
+    assert!(foreign("linux/arm64", None, &built_for_lab));
+    assert!(!foreign("linux/amd64", None, &built_for_lab));
+    assert!(!foreign("linux/386", None, &built_for_lab));
+    let derived = format!("build: {{context: ., additional_contexts: {{base: 'service:base'}}}}, {on_lab}");
+    assert!(foreign("linux/amd64", None, &derived));
+
+    assert!(foreign("linux/amd64", Some("linux/386"), &built_for_lab));
+    assert!(!foreign("linux/amd64", Some("linux/x86_64"), "build: ."));
+    for chosen in [
+        "image: nginx",
+        "build: ., platform: linux/amd64",
+        "build: {context: ., platforms: [linux/amd64]}",
+        "build: ., x-build: {on: local}",
+    ] {
+        assert!(!foreign("linux/arm64", Some("linux/386"), chosen), "{chosen}");
+    }
+}
+
+#[test]
 fn pruning_is_off_unless_the_pool_has_the_key() {
     let rule = |pool: &str| {
         let rule = project(&format!("{HOSTS}x-pool: {pool}\nservices: {{}}")).pool.prune;

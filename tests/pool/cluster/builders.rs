@@ -49,6 +49,14 @@ fn ids(host: &LocalHost) -> Vec<String> {
     listed.lines().map(str::to_owned).collect()
 }
 
+/// Puts the static program into the project's folder, so that a build needs no base image.
+pub(super) fn write_busybox(project: &Project) {
+    let container = docker(&["create", "busybox", "true"]);
+    let program = project.path("busybox").display().to_string();
+    docker(&["cp", &format!("{}:/bin/busybox", container.trim()), &program]);
+    docker(&["rm", container.trim()]);
+}
+
 /// Creates the hosts `lab-1` and `old-1` of the Compose file, and the files of the build.
 fn mixed_hosts(project: &Project) -> Vec<LocalHost> {
     project.hoist(&["hosts", "up"]);
@@ -61,10 +69,7 @@ fn mixed_hosts(project: &Project) -> Vec<LocalHost> {
         let node = lab.docker(&["node", "inspect", "-f", format, &old.name]);
         (node.trim() == "i686 ready").then_some(()).ok_or(node)
     });
-    let container = docker(&["create", "busybox", "true"]);
-    let program = project.path("busybox").display().to_string();
-    docker(&["cp", &format!("{}:/bin/busybox", container.trim()), &program]);
-    docker(&["rm", container.trim()]);
+    write_busybox(project);
     project.write("Dockerfile", DOCKERFILE);
     hosts
 }
@@ -164,6 +169,29 @@ fn mixed_pool_builds_runs_and_prunes_each_platform() {
     assert!(!ids(lab).contains(&fifth.trim().to_owned()));
     project.hoist(&["rollback", "--to", "6"]);
     assert_eq!([runs(lab, "web"), runs(lab, "agent")], ["386 5"; 2]);
+
+    // Without `x-build`, this machine builds for both.
+    project.cleanup.image(&image);
+    compose(&project, &SERVICES.replace("x-build: {on: POOL}, ", ""));
+    project.write("version", "7");
+    let output = project.stderr_of(0, &["up"]);
+    for line in [
+        "for linux/amd64 here: a host has that platform, and so has this machine",
+        "for linux/386 here: a host has that platform, and this machine (linux/amd64) can emulate it",
+    ] {
+        assert!(output.contains(line), "{output}");
+    }
+    assert_version("7");
+    assert!(project.stderr_of(0, &["up"]).contains("nothing to change"));
+    project.write("version", "8");
+    let output = project.run_with(&[("DOCKER_DEFAULT_PLATFORM", "linux/386")], &["up"]);
+    assert!(
+        output
+            .succeeds()
+            .output()
+            .contains("`DOCKER_DEFAULT_PLATFORM` names that platform")
+    );
+    assert_eq!([runs(lab, "web"), runs(old, "agent")], ["386 8"; 2]);
 
     // Pruning has kept the pushed image, which belongs to no project.
     assert_eq!(

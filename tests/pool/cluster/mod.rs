@@ -19,6 +19,7 @@ mod data;
 mod doctor;
 mod drill;
 mod engine_versions;
+mod foreign_builds;
 mod host_patches;
 mod host_resources;
 mod host_updates;

@@ -28,7 +28,8 @@ pub(crate) struct DeployedBuild<'a> {
     build: Build,
 }
 
-fn built_here(project: &Project) -> impl Iterator<Item = &Service> {
+/// Returns the services that have `build`, but no `x-build`.
+pub(super) fn built_here(project: &Project) -> impl Iterator<Item = &Service> {
     project
         .services
         .values()
@@ -130,6 +131,7 @@ async fn on_a_host(engines: &Engines, one: &DeployedBuild<'_>) -> Result<Option<
                     tagged: None,
                 }),
                 hosts: engines.hosts.keys().cloned().collect(),
+                choice: None,
             };
             return Ok(Some(PlatformBuilds {
                 parts: vec![part],

@@ -15,16 +15,16 @@ use crate::event::{Event, ImageProgress};
 use crate::operator::Operator;
 use crate::pool::{self, Pool};
 use crate::state::brought_images::ImagesBefore;
-use crate::state::{audit, command_text};
+use crate::state::{audit, built_from, command_text};
 use crate::step_context::StepContext;
 use crate::steps;
 use crate::steps::builds::{self, per_platform};
 use hoist_compose::model::{Project, PullPolicy, Service};
-use hoist_engine::ImageName;
 use hoist_engine::error::cause_chain;
 use hoist_engine::image_index::{self, PlatformImage};
+use hoist_engine::{Engine, ImageName};
 use hoist_plan::order;
-use hoist_plan::resources::{builders, images};
+use hoist_plan::resources::{builders, images, platforms};
 
 /// Returns the named services, or all if there are no names.
 ///
@@ -56,7 +56,7 @@ pub fn to_build<'a>(project: &'a Project, services: &[&Service]) -> Vec<&'a Serv
     all
 }
 
-/// Builds images on the operator's engine, or on the builders of `x-build`.
+/// Builds images on the operator's engine, or on the builders for the platforms of the hosts.
 ///
 /// # Errors
 ///
@@ -68,27 +68,63 @@ pub fn build<'a>(
 ) -> BoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
         Builders::check(project, operator)?;
-        let (elsewhere, here): (Vec<&Service>, Vec<&Service>) =
-            (services.iter()).partition(|service| builders::has_builder(project, service));
         let builder = operator.builder().await;
-        builds::in_order(project, operator, builder.as_ref(), &here).await?;
-        if elsewhere.is_empty() {
-            return Ok(());
+        if !needs_pool(project, services, operator) {
+            return builds::in_order(project, operator, builder.as_ref(), services)
+                .await
+                .map(drop);
         }
         let work = async {
-            let pool = pool::reached(project, operator).await?;
-            let found = Builders::find(project, operator, &pool.engines).await?;
+            let (found, pool) = find_builders(project, services, operator, builder.as_ref()).await?;
+            let (elsewhere, here): (Vec<&Service>, Vec<&Service>) =
+                (services.iter()).partition(|service| found.has(project, service));
+            builds::in_order(project, operator, builder.as_ref(), &here).await?;
+            let Some(pool) = pool else { return Ok(()) };
             let images_before = ImagesBefore::list(project, &pool.engines).await;
             let built = per_platform::build(project, operator, &found, &elsewhere).await;
             images_before.mark_new(project, operator, &pool.engines).await;
             built.map(drop)
         };
-        let names: Vec<String> = elsewhere.iter().map(|service| service.name.clone()).collect();
+        let names: Vec<String> = services.iter().map(|service| service.name.clone()).collect();
         audit::recorded(&project.name, operator, &command_text::of("build", &[], &names), work).await
     })
 }
 
-/// Returns the builds of the images with `x-build`, by the names that are pushed. Their engines
+/// Returns whether one of these services has `x-build`, or has been foreign. Other builds must work
+/// without access to the hosts.
+fn needs_pool(project: &Project, services: &[&Service], operator: &Operator) -> bool {
+    services.iter().any(|service| {
+        builders::has_builder(project, service)
+            || !project.hosts.is_empty() && built_from::was_foreign(operator, &images::name(project, service))
+    })
+}
+
+/// Connects to the pool, which only `x-build` cannot do without. The engines of the builders work as
+/// long as the pool is not dropped.
+async fn find_builders(
+    project: &Project,
+    services: &[&Service],
+    operator: &Operator,
+    here: Option<&Engine>,
+) -> Result<(Builders, Option<Pool>), DeployError> {
+    match pool::reached(project, operator).await {
+        Ok(pool) => Ok((
+            Builders::find(project, operator, &pool.engines, here).await?,
+            Some(pool),
+        )),
+        Err(error) if services.iter().any(|service| builders::has_builder(project, service)) => Err(error),
+        Err(error) => {
+            let message = format!(
+                "the images of this machine may not fit the hosts: {}",
+                cause_chain(&error)
+            );
+            (operator.events).warn_with(message, "`hoist up --build` builds for the platforms of the hosts");
+            Ok((Builders::default(), None))
+        }
+    }
+}
+
+/// Returns the builds for the platforms of the hosts, by the names that are pushed. Their engines
 /// work as long as the pool is not dropped.
 async fn builds_to_push(
     project: &Project,
@@ -96,12 +132,11 @@ async fn builds_to_push(
     operator: &Operator,
 ) -> Result<(BTreeMap<ImageName, Vec<PlatformImage>>, Option<Pool>), DeployError> {
     let mut services: Vec<&Service> = project.services.values().collect();
-    services.retain(|service| builders::has_builder(project, service) && !to_push(&[service]).is_disjoint(names));
-    if services.is_empty() {
+    services.retain(|service| !to_push(&[service]).is_disjoint(names));
+    if !needs_pool(project, &services, operator) {
         return Ok((BTreeMap::new(), None));
     }
-    let pool = pool::reached(project, operator).await?;
-    let found = Builders::find(project, operator, &pool.engines).await?;
+    let (found, pool) = find_builders(project, &services, operator, operator.builder().await.as_ref()).await?;
     let mut builds = BTreeMap::new();
     for service in services {
         let image = images::name(project, service);
@@ -115,7 +150,7 @@ async fn builds_to_push(
         }
         builds.extend(to_push(&[service]).into_iter().map(|name| (name, parts.clone())));
     }
-    Ok((builds, Some(pool)))
+    Ok((builds, pool))
 }
 
 /// Runs the build checks of BuildKit on the Dockerfiles of these services.
@@ -259,7 +294,8 @@ pub fn pull<'a>(
                             .await
                             .map(drop),
                         None => {
-                            let pulled = steps::images::pull(context, &image, service.platform.as_deref(), engine);
+                            let pulled =
+                                steps::images::pull(context, &image, platforms::of_service(project, service), engine);
                             pulled.await.map_err(StepError::from)
                         }
                     };

@@ -8,7 +8,7 @@ use crate::operator::Operator;
 use crate::session::promoted::Promoted;
 use crate::steps::builds::{self, per_platform};
 use hoist_compose::{Project, Service};
-use hoist_engine::{Engine, Engines, ImageName, Observation};
+use hoist_engine::{Engine, ImageName, Observation};
 use hoist_plan::resources::{builders, images};
 use hoist_plan::{self as plan, Intent};
 
@@ -35,13 +35,14 @@ fn services<'a>(
 }
 
 /// Builds images before planning, because only then the plan can tell which services run an older
-/// image. Returns the built images. Leaves out those with `x-build`, which need the hosts.
+/// image. Returns the built images. Leaves out those with `x-build` and those of `elsewhere`.
 pub(super) async fn on_this_machine(
     project: &Arc<Project>,
     operator: &Operator,
     builder: Option<&Engine>,
     intent: &Intent,
     promoted: &Promoted,
+    elsewhere: &Builders,
 ) -> Result<Vec<ImageName>, DeployError> {
     if project.services.values().all(|service| service.build.is_none()) {
         return Ok(Vec::new());
@@ -57,30 +58,25 @@ pub(super) async fn on_this_machine(
     }
     let name = builder.map(|builder| builder.name.as_str());
     let mut services = self::services(project, &observed, name, intent);
-    services.retain(|service| !builders::has_builder(project, service));
+    services.retain(|service| !builders::has_builder(project, service) && !elsewhere.has(project, service));
     builds::in_order(project, operator, builder, &services).await
 }
 
-/// Builds the images with `x-build`, and returns them. The hosts must be ready, because they
+/// Builds the images of these builders, and returns them. The hosts must be ready, because they
 /// determine the platforms.
 pub(super) async fn on_builders(
     project: &Project,
     operator: &Operator,
-    engines: &Engines,
+    found: &Builders,
     intent: &Intent,
     promoted: &Promoted,
-) -> Result<(Builders, Vec<ImageName>), DeployError> {
-    let found = Builders::find(project, operator, engines).await?;
+) -> Result<Vec<ImageName>, DeployError> {
     let observed = Observation {
         builds: found.all().collect(),
         promoted: promoted.clone(),
         ..Observation::default()
     };
     let mut services = services(project, &observed, None, intent);
-    services.retain(|service| builders::has_builder(project, service));
-    if services.is_empty() {
-        return Ok((found, Vec::new()));
-    }
-    let built = per_platform::build(project, operator, &found, &services).await?;
-    Ok((Builders::find(project, operator, engines).await?, built))
+    services.retain(|service| found.has(project, service));
+    per_platform::build(project, operator, found, &services).await
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Command, Hosts, Locking, Planner, Run, builds};
-use crate::builders::{Builders, deployed};
+use crate::builders::{Builders, deployed, foreign};
 use crate::error::DeployError;
 use crate::hosts::make_ready::{self, HostOptions};
 use crate::pipeline::volume_changes;
@@ -131,6 +131,12 @@ impl Command<'_> {
             }
             _ => None,
         };
+        run.builds_late = match (&surveyed, &builder, intent) {
+            (Some(survey), Some(here), Some(_)) if run.must_build() => {
+                foreign::is_expected(project, here, &survey.nodes, !survey.is_settled(false)).await?
+            }
+            _ => false,
+        };
         let pool = match (&mut surveyed, planner.hosts(project)) {
             (Some(survey), Hosts::AsInFile(options)) if run.is_dry_run() => {
                 Box::pin(self.foresee_hosts(run, survey, &options)).await?
@@ -182,10 +188,20 @@ impl Command<'_> {
         builder: Option<&Engine>,
         intent: Option<&Intent>,
     ) -> Result<Vec<ImageName>, DeployError> {
-        let Some(intent) = intent.filter(|_| !run.is_dry_run() && run.deployed_builds.is_none()) else {
+        let Some(intent) = intent.filter(|_| run.must_build() && !run.builds_late) else {
             return Ok(Vec::new());
         };
-        let building = builds::on_this_machine(self.project, self.operator, builder, intent, &run.promoted);
+        self.build_here(run, builder, intent, &Builders::default()).await
+    }
+
+    async fn build_here(
+        self,
+        run: &Run<'_>,
+        builder: Option<&Engine>,
+        intent: &Intent,
+        elsewhere: &Builders,
+    ) -> Result<Vec<ImageName>, DeployError> {
+        let building = builds::on_this_machine(self.project, self.operator, builder, intent, &run.promoted, elsewhere);
         self.operator.events.phase("build images", building).await
     }
 
@@ -229,13 +245,22 @@ impl Command<'_> {
         intent: &Intent,
     ) -> Result<Session, DeployError> {
         let (project, operator, engines) = (self.project, self.operator, &session.pool.engines);
+        let here = session.builder.as_ref().filter(|_| run.deployed_builds.is_none());
+        let find = || Builders::find(project, operator, engines, here);
+        let mut builders = find().await?.without_builds_of_others(operator);
         if run.is_dry_run() {
-            let builders = Builders::find(project, operator, engines).await?;
             return Ok(session.with_images(builders.with(run.deployed_builds.take()), intent));
         }
         let before = ImagesBefore::list(project, engines).await;
         run.images_before.get_or_insert(before);
-        let (builders, built) = builds::on_builders(project, operator, engines, intent, &run.promoted).await?;
+        if run.builds_late {
+            let built = self.build_here(run, here, intent, &builders).await?;
+            run.built.extend(built);
+        }
+        let built = builds::on_builders(project, operator, &builders, intent, &run.promoted).await?;
+        if !built.is_empty() {
+            builders = find().await?;
+        }
         run.built.extend(built);
         let pulling = session
             .with_images(builders.with(run.deployed_builds.take()), intent)

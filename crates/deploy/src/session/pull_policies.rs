@@ -16,7 +16,7 @@ use hoist_compose::model::{PullPolicy, Service};
 use hoist_engine::pull_record::PullRecord;
 use hoist_engine::{EngineError, ImageName, labels};
 use hoist_plan::Intent;
-use hoist_plan::resources::images;
+use hoist_plan::resources::{images, platforms};
 
 impl Session {
     /// Pulls the images with the policy `always` or an interval that has passed, and checks that
@@ -73,7 +73,7 @@ impl Session {
         try_join_all(
             engines
                 .iter()
-                .map(|engine| pull(&context, image, service.platform.as_deref(), engine)),
+                .map(|engine| pull(&context, image, platforms::of_service(&self.project, service), engine)),
         )
         .await?;
         let Some(manager) = &self.pool.engines.manager else {
@@ -102,7 +102,7 @@ impl Session {
         let manager = self.pool.engines.manager.as_ref();
         let differ = manager.is_some() && shared_digests(&found).is_empty();
         if differ || !found.iter().all(|record| record.as_ref().is_some_and(is_current)) {
-            let platform = service.platform.as_deref();
+            let platform = platforms::of_service(&self.project, service);
             try_join_all(engines.iter().map(|engine| pull(&context, image, platform, engine))).await?;
             found = records().await?;
         }

@@ -56,6 +56,10 @@ impl Session {
             let (builds, builder) = (deployed::builds(&self.project, applied)?, self.builder.as_ref()?);
             for one in &builds {
                 let image = images::name(&self.project, one.service);
+                // One host cannot stand in for the builders of several platforms.
+                if self.builders.of(&image).is_some_and(|builds| builds.parts.len() > 1) {
+                    return None;
+                }
                 let built = images::local_image_id(observed, Some(&builder.name), one.service, &image)?;
                 (built == one.exact && self.is_current(one.service, observed).await?).then_some(())?;
             }

@@ -34,6 +34,24 @@ pub(crate) fn store(operator: &Operator, image: &ImageName, id: String, inputs: 
     }
 }
 
+/// Returns whether this machine has started the build with this id.
+pub(crate) fn is_own(operator: &Operator, image: &ImageName, id: &str) -> bool {
+    json_file::read::<Record>(&path(operator, image)).is_some_and(|record| record.id == id)
+}
+
+/// Remembers that the hosts have needed an image for another platform than that of this machine.
+pub(crate) fn mark_foreign(operator: &Operator, image: &ImageName) {
+    if let Err(error) = json_file::write(&path(operator, image).with_extension("foreign"), &()) {
+        let message =
+            format!("`hoist build` will not know that the hosts need `{image}` for another platform: {error}");
+        operator.events.warn(message);
+    }
+}
+
+pub(crate) fn was_foreign(operator: &Operator, image: &ImageName) -> bool {
+    path(operator, image).with_extension("foreign").exists()
+}
+
 /// Returns whether the image with this id has the present inputs of a build. `None` if Hoist has not
 /// built it on this machine.
 pub(crate) async fn is_current(operator: &Operator, image: &ImageName, id: &str, build: &Build) -> Option<bool> {

@@ -27,7 +27,7 @@ use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedImage;
 use hoist_engine::transfer::transfer_with;
 use hoist_engine::{Engine, EngineError, ImageName, labels};
-use hoist_plan::resources::{images, own_names};
+use hoist_plan::resources::{images, own_names, platforms};
 use hoist_plan::swarm::runtime::{self, Runtime};
 
 /// Builds the image of a service on the operator's engine.
@@ -48,6 +48,9 @@ pub(crate) async fn build(context: &StepContext, image: &ImageName, service: &st
     let Some(mut build) = inputs::settings(project, service) else {
         return Ok(());
     };
+    if build.platforms.is_empty() {
+        build.platforms.extend(project.default_platform.clone());
+    }
     if build.pull && !images::context_services(service).is_empty() {
         build.pull = false;
         let message =
@@ -125,7 +128,7 @@ pub(crate) async fn provide(
         return send(context, builder, image, &found.id, hosts).await;
     }
     let work = async {
-        let platform = own.and_then(|own| own.platform.as_deref());
+        let platform = own.and_then(|own| platforms::of_service(&context.project, own));
         let engines = hosts.iter().filter_map(|host| context.engine(host).ok());
         let pulls: Vec<_> = engines.map(|engine| pull(context, image, platform, engine)).collect();
         try_join_all(pulls)

@@ -117,7 +117,7 @@ pub(crate) fn container(
         host: host.to_owned(),
         name: name(&project.name, service, number),
         image: images::name(project, service),
-        platform: service.platform.clone(),
+        platform: crate::resources::platforms::of_service(project, service).map(str::to_owned),
         body,
         networks: attachments,
         files,

@@ -317,8 +317,9 @@ impl PreflightError {
             }
             PreflightError::PortInUse { .. } => "stop the program that uses the port, or publish another port".into(),
             PreflightError::Platform { .. } => {
-                "use an image for the hosts' platform, build one for each platform with `x-build`, or exclude \
-                 these hosts with a constraint on `node.platform.arch`"
+                "use an image for the hosts' platform, or exclude these hosts with a constraint such as \
+                 `node.platform.arch == x86_64`; `build` makes one unless `platform`, `build.platforms` or \
+                 `DOCKER_DEFAULT_PLATFORM` names another"
                     .into()
             }
             PreflightError::DiskSpace { .. } => "free disk space there, for example with `docker image prune`".into(),

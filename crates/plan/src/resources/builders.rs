@@ -1,4 +1,4 @@
-//! Interprets `x-build`: which engines may build an image, and for which platforms.
+//! Decides which engines may build an image, and for which platforms.
 
 use std::collections::BTreeMap;
 
@@ -79,11 +79,36 @@ pub fn has_builder(project: &Project, service: &Service) -> bool {
     others.any(|other| other.image_name(&project.name) == image)
 }
 
-/// Returns the platforms to build a service's image for, each with the hosts that get this build.
-///
-/// These are the platforms of the hosts that may run the image, as far as `platform` and
-/// `build.platforms` allow them. The preflight checks report the hosts that remain.
-pub fn needed_platforms(project: &Project, service: &Service, nodes: &[ObservedNode]) -> BTreeMap<String, Vec<String>> {
+/// Returns whether a service without `x-build` needs a build for another platform than `own`, which is
+/// that of the operator's engine. So does each service that starts from such a build.
+#[doc(hidden)]
+pub fn is_foreign(project: &Project, service: &Service, nodes: &[ObservedNode], own: &str) -> bool {
+    let cannot_run = |node: &&ObservedNode| {
+        let runnable = platforms::runnable(&node.operating_system, &node.architecture);
+        !runnable.is_empty() && !runnable.iter().any(|platform| platform == own)
+    };
+    let needs_other = |service: &&Service| {
+        named_platforms(service).is_empty()
+            && match &project.default_platform {
+                Some(default) => platforms::without_variant(default) != own,
+                None => eligible(project, service, nodes).iter().any(cannot_run),
+            }
+    };
+    let is_free = |service: &&Service| service.build.is_some() && !has_builder(project, service);
+    let involved = order::reachable(project, &[service.name.as_str()], &images::context_services);
+    !project.hosts.is_empty() && is_free(&service) && involved.into_iter().filter(is_free).any(|one| needs_other(&one))
+}
+
+/// Returns the platforms to which the file limits the builds of a service.
+fn named_platforms(service: &Service) -> Vec<&String> {
+    match &service.platform {
+        Some(platform) => vec![platform],
+        None => service.build.iter().flat_map(|build| &build.platforms).collect(),
+    }
+}
+
+/// Returns the hosts that may run the image of a service, or all if none may.
+fn eligible<'a>(project: &Project, service: &Service, nodes: &'a [ObservedNode]) -> Vec<&'a ObservedNode> {
     let image = images::name(project, service);
     let users = project.services.values();
     let users: Vec<&Service> = users.filter(|user| images::name(project, user) == image).collect();
@@ -91,12 +116,21 @@ pub fn needed_platforms(project: &Project, service: &Service, nodes: &[ObservedN
     let ready: Vec<&ObservedNode> = nodes.iter().filter(|node| node.ready).collect();
     let mut eligible = ready.clone();
     eligible.retain(|node| (users.iter()).any(|user| placement::broken(&user.deploy.constraints, node).is_none()));
-    let allowed: Vec<&String> = match &service.platform {
-        Some(platform) => vec![platform],
-        None => service.build.iter().flat_map(|build| &build.platforms).collect(),
-    };
+    if eligible.is_empty() { ready } else { eligible }
+}
+
+/// Returns the platforms to build a service's image for, each with the hosts that get this build.
+///
+/// These are the platforms of the hosts that may run the image, as far as `platform` and
+/// `build.platforms` allow them, or without `x-build` also `DOCKER_DEFAULT_PLATFORM`. The preflight
+/// checks report the hosts that remain.
+pub fn needed_platforms(project: &Project, service: &Service, nodes: &[ObservedNode]) -> BTreeMap<String, Vec<String>> {
+    let mut allowed = named_platforms(service);
+    if allowed.is_empty() && !has_builder(project, service) {
+        allowed.extend(&project.default_platform);
+    }
     let mut needed: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for node in if eligible.is_empty() { ready } else { eligible } {
+    for node in eligible(project, service, nodes) {
         let runnable = platforms::runnable(&node.operating_system, &node.architecture);
         let allowed_as = |own: &String| allowed.iter().find(|one| platforms::without_variant(one) == *own);
         let platform = match allowed.is_empty() {

@@ -1,5 +1,6 @@
 //! Converts the names of processors to the platforms of images.
 
+use hoist_compose::{Project, Service};
 use hoist_engine::observation::ObservedNode;
 
 /// Returns the platforms of images that a machine runs without an emulator, its own first. Empty if
@@ -28,6 +29,14 @@ pub fn own(operating_system: &str, machine: &str) -> String {
 /// Returns the platform of a host.
 pub fn of_node(node: &ObservedNode) -> String {
     own(&node.operating_system, &node.architecture)
+}
+
+/// Returns the platform for which a service's image is pulled and its containers are created.
+/// `DOCKER_DEFAULT_PLATFORM` does not count on a pool, whose operators may differ in it.
+#[doc(hidden)]
+pub fn of_service<'a>(project: &'a Project, service: &'a Service) -> Option<&'a str> {
+    let default = project.default_platform.as_ref().filter(|_| project.hosts.is_empty());
+    service.platform.as_ref().or(default).map(String::as_str)
 }
 
 /// Returns a platform of a Compose file as images report it: `linux/arm64` for `linux/arm64/v8` and

@@ -1,4 +1,4 @@
-//! Builds images on the engines that `x-build` names, once for each platform.
+//! Builds foreign images and those with `x-build`, once for each platform.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use crate::builders::{self, Builders, PlatformBuild};
 use crate::error::DeployError;
 use crate::operator::Operator;
+use crate::state::built_from;
 use crate::steps::builds;
 use hoist_compose::{Project, Service};
 use hoist_engine::{Engine, EngineError, ImageName, transfer};
@@ -42,9 +43,15 @@ pub(crate) async fn build(
                 names: BTreeMap::new(),
             });
             batch.names.insert(&service.name, &part.name);
-            operator
-                .events
-                .note(format!("building `{image}` for {} on {}", part.platform, engine.name));
+            let place = match &part.choice {
+                None => format!("on {}", engine.name),
+                Some(choice) if choice.is_on_host => format!("on {}: {}", engine.name, choice.reason),
+                Some(choice) => format!("here: {}", choice.reason),
+            };
+            (operator.events).note(format!("building `{image}` for {} {place}", part.platform));
+        }
+        if builds.parts.iter().any(|part| part.choice.is_some()) {
+            built_from::mark_foreign(operator, &image);
         }
         if !built.contains(&image) {
             built.push(image);

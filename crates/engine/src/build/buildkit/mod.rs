@@ -15,6 +15,7 @@ mod request;
 mod session;
 mod ssh;
 mod stores;
+mod workers;
 
 use std::pin::pin;
 use std::time::Duration;
