@@ -79,7 +79,9 @@ jobs:
           pattern: dist-*
           merge-multiple: true
           path: dist
-      - run: sha256sum hoist* >SHA256SUMS
+      - run: |
+          sed "s|^published=$|&$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases|" ../install.sh >install.sh
+          sha256sum hoist* install.sh >SHA256SUMS
         working-directory: dist
       - uses: actions/attest-build-provenance@v3
         with:

@@ -8,6 +8,7 @@ mod environments;
 mod fetched_secrets;
 mod host_planning;
 mod init;
+mod installing;
 mod loading;
 mod log;
 mod packing;

@@ -8,10 +8,13 @@ use std::path::Path;
 use std::process::Command;
 
 /// Returns the files that `setup/pack` makes.
-fn packed(program: &Path) -> BTreeMap<String, Vec<u8>> {
-    let folder = tempfile::tempdir().unwrap();
+pub fn packed() -> BTreeMap<String, Vec<u8>> {
+    // Starts the debug build, which would take long to compress.
+    let (built, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let program = &built.path().join("hoist");
+    write_script(program, &format!("exec '{}' \"$@\"", env!("CARGO_BIN_EXE_hoist")));
     let output = Command::new("setup/pack")
-        .args([program, "LICENSE-MIT".as_ref(), folder.path()])
+        .args([program.as_path(), "LICENSE-MIT".as_ref(), folder.path()])
         .env("SOURCE_DATE_EPOCH", "1700000000")
         .output()
         .unwrap();
@@ -20,6 +23,11 @@ fn packed(program: &Path) -> BTreeMap<String, Vec<u8>> {
     files
         .map(|file| (file.file_name().into_string().unwrap(), fs::read(file.path()).unwrap()))
         .collect()
+}
+
+pub fn write_script(path: &Path, text: &str) {
+    fs::write(path, format!("#!/bin/sh\n{text}\n")).unwrap();
+    fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
 }
 
 /// Returns what a command prints about a file with the given content.
@@ -38,18 +46,8 @@ fn listed(command: &[&str], content: &[u8]) -> String {
 #[test]
 #[ignore = "needs dpkg-deb: make test"]
 fn packages_are_complete_and_reproducible() {
-    // Starts the debug build, which would take long to compress.
-    let folder = tempfile::tempdir().unwrap();
-    let program = folder.path().join("hoist");
-    fs::write(
-        &program,
-        format!("#!/bin/sh\nexec '{}' \"$@\"\n", env!("CARGO_BIN_EXE_hoist")),
-    )
-    .unwrap();
-    fs::set_permissions(&program, Permissions::from_mode(0o755)).unwrap();
-
-    let files = packed(&program);
-    assert!(files == packed(&program), "the second run made other bytes");
+    let files = packed();
+    assert!(files == packed(), "the second run made other bytes");
 
     let find = |ending: &str| files.iter().find(|(name, _)| name.ends_with(ending)).unwrap().1;
     let archive = listed(&["tar", "--list", "--gzip", "--file"], find(".tar.gz"));
