@@ -16,6 +16,7 @@ mod builds;
 mod dns;
 mod environments;
 mod execute;
+mod file_access;
 mod monitored;
 mod not_fetched;
 mod planner;
@@ -153,9 +154,12 @@ impl<'a> Command<'a> {
             }
         };
         if !run.is_dry_run() {
-            let observed = Box::pin(self.execute(run, planner, &session, &planned, observed)).await?;
-            let verified = self.verify(run, planner, &session, &planned, observed).await?;
-            self.record(run, planner, &session, &planned, verified).await?;
+            let verified = match Box::pin(self.execute(run, planner, &session, &planned, observed)).await {
+                Ok(observed) => self.verify(run, planner, &session, &planned, observed).await,
+                Err(error) => Err(error),
+            };
+            Box::pin(file_access::note(&session, &planned)).await;
+            self.record(run, planner, &session, &planned, verified?).await?;
         }
         let changes = run.changes;
         Ok(Next::Done(Box::new(Done {

@@ -1,7 +1,10 @@
 //! Tests bind mounts with a missing source. Hoist creates the folder like `docker compose` does, or
 //! fails before it changes anything.
 
-use hoist_test_support::{LocalHost, Project, docker, inside, try_inside};
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+
+use hoist_test_support::{LocalHost, Project, docker, inside, run, try_inside};
 
 use crate::cluster::empty_project;
 
@@ -81,4 +84,31 @@ pub fn check_on_pool(project: &Project, host: &LocalHost) {
     assert!(!on_host("test -e /srv/absent"));
     assert_eq!(host.docker(&["service", "ls", "--quiet"]).lines().count(), 1);
     project.hoist(&["down"]);
+    files_of_another_user_get_a_note(project, hosts);
+}
+
+fn files_of_another_user_get_a_note(project: &Project, hosts: &str) {
+    project.write("site/index.html", "hello");
+    project.write("site/private/key", "secret");
+    std::fs::set_permissions(project.path("site/private/key"), PermissionsExt::from_mode(0o600)).unwrap();
+    let script = "cat /site/private/key && touch /uploads/new && exec sleep 600";
+    project.compose(&format!(
+        "{hosts}\nservices:
+          plain: {{{TINY}, volumes: ['./site:/site:ro']}}
+          web: {{image: busybox:latest, init: true, user: '4711', command: [sh, -c, '{script}'],
+                volumes: ['./site:/site:ro', './uploads:/uploads']}}"
+    ));
+    let failed = project.run(&["up"]);
+    assert_ne!(failed.code, Some(0));
+    let notes = Vec::from_iter(failed.stderr.lines().filter(|line| line.contains("runs as user")));
+    let [read, write] = notes[..] else { panic!("{failed}") };
+    assert!(read.contains("`web` runs as user 4711, who cannot read `./site/private/key`"));
+    assert!(write.contains("cannot write to `./uploads` on lab-1"));
+
+    let command = |note: &str, index| shlex::split(note.rsplit('`').nth(index).unwrap()).unwrap();
+    let (chmod, chown) = (command(read, 3), command(write, 1));
+    run(Command::new(&chmod[0]).args(&chmod[1..]).current_dir(project.folder())).succeeds();
+    project.hoist(&Vec::from_iter(chown[1..].iter().map(String::as_str)));
+    assert!(!project.stderr_of(0, &["up"]).contains("runs as user"));
+    project.hoist(&["down", "-v"]);
 }

@@ -66,6 +66,18 @@ impl Engine {
         )
     }
 
+    /// Returns a file or folder of a container as a tar archive, which is cut soon after `limit` bytes.
+    #[doc(hidden)]
+    pub async fn archive_start(&self, container: &str, path: &str, limit: usize) -> Result<Vec<u8>, EngineError> {
+        let (mut chunks, mut archive) = (self.download_archive(container, path), Vec::new());
+        while archive.len() <= limit
+            && let Some(chunk) = chunks.next().await
+        {
+            archive.extend_from_slice(&chunk?);
+        }
+        Ok(archive)
+    }
+
     pub(crate) async fn path_status(&self, container: &str, path: &str) -> Result<Option<PathStat>, EngineError> {
         let action = format!("examine `{path}` in container `{container}`");
         let target = RequestTarget::new(format!("/containers/{container}/archive")).with("path", path);

@@ -113,17 +113,9 @@ impl HostFolder {
 
     /// Returns `None` if the archive has more than `limit` bytes.
     async fn archive(&self, name: &Path, limit: usize) -> Result<Option<Vec<u8>>, EngineError> {
-        let mut chunks = self
-            .engine
-            .download_archive(&self.helper, &below("/path", name).to_string_lossy());
-        let mut archive = Vec::new();
-        while let Some(chunk) = chunks.next().await {
-            archive.extend_from_slice(&chunk?);
-            if archive.len() > limit {
-                return Ok(None);
-            }
-        }
-        Ok(Some(archive))
+        let path = below("/path", name);
+        let archive = (self.engine.archive_start(&self.helper, &path.to_string_lossy(), limit)).await?;
+        Ok(Some(archive).filter(|archive| archive.len() <= limit))
     }
 
     /// Removes the helper container.
