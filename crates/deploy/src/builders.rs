@@ -53,8 +53,9 @@ pub(super) struct PlatformBuild {
     pub built: Option<BuiltImage>,
     /// The hosts of this platform.
     pub hosts: Vec<String>,
-    /// Why Hoist has chosen the builder of a foreign image.
-    pub choice: Option<foreign::Choice>,
+    pub is_on_host: bool,
+    /// Why Hoist has chosen the builder. Only a foreign image has that.
+    pub reason: Option<String>,
 }
 
 #[derive(Clone)]
@@ -126,7 +127,7 @@ impl Builders {
     pub(super) fn without_builds_of_others(mut self, operator: &Operator) -> Self {
         for builds in self.0.values_mut() {
             for part in &mut builds.parts {
-                let is_on_host = part.choice.as_ref().is_some_and(|choice| choice.is_on_host);
+                let is_on_host = part.is_on_host && part.reason.is_some();
                 let is_of_other =
                     |built: &mut BuiltImage| is_on_host && !built_from::is_own(operator, &part.name, &built.id);
                 if part.built.take_if(is_of_other).is_some() {
@@ -241,18 +242,14 @@ impl Search<'_> {
                 true => image.clone(),
                 false => own_names::of_platform(&project.name, &image, &platform),
             };
-            let (builder, shown, choice) = match chooser {
+            let (builder, shown, reason) = match chooser {
                 Chooser::File(name) => (Builder::named(project, name), name, None),
                 Chooser::Hoist(here) => {
-                    let choice = here.choose(project, &platform);
-                    let builder = if choice.is_on_host {
-                        Builder::Pool
-                    } else {
-                        Builder::Local
-                    };
-                    (builder, platform.as_str(), Some(choice))
+                    let (builder, reason) = here.choose(project, &platform);
+                    (builder, platform.as_str(), Some(reason))
                 }
             };
+            let is_on_host = !matches!(builder, Builder::Local | Builder::Context(_));
             let (engine, built) = match self.choose(builder, shown, &name, &platform).await {
                 Ok((engine, built)) => (Ok(engine), built),
                 Err(reason) => (Err(reason), None),
@@ -267,7 +264,8 @@ impl Search<'_> {
                 engine,
                 built,
                 hosts,
-                choice,
+                is_on_host,
+                reason,
             })
         });
         let parts = try_join_all(parts).await?;

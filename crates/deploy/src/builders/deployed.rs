@@ -131,7 +131,8 @@ async fn on_a_host(engines: &Engines, one: &DeployedBuild<'_>) -> Result<Option<
                     tagged: None,
                 }),
                 hosts: engines.hosts.keys().cloned().collect(),
-                choice: None,
+                is_on_host: true,
+                reason: None,
             };
             return Ok(Some(PlatformBuilds {
                 parts: vec![part],

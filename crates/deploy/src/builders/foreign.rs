@@ -6,7 +6,8 @@ use super::{deployed, platform_of};
 use hoist_compose::{Project, Service};
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engine, EngineError};
-use hoist_plan::resources::{builders, platforms};
+use hoist_plan::resources::builders::{self, Builder};
+use hoist_plan::resources::platforms;
 
 /// The platform that a new machine most likely has.
 const USUAL: &str = "linux/amd64";
@@ -16,13 +17,6 @@ pub(super) struct OwnEngine<'a> {
     pub foreign: Vec<&'a Service>,
     platform: String,
     runnable: BTreeSet<String>,
-}
-
-/// The builder for one platform.
-#[derive(Clone)]
-pub(crate) struct Choice {
-    pub is_on_host: bool,
-    pub reason: String,
 }
 
 impl<'a> OwnEngine<'a> {
@@ -45,19 +39,26 @@ impl<'a> OwnEngine<'a> {
         }))
     }
 
-    pub fn choose(&self, project: &Project, platform: &str) -> Choice {
+    /// Returns the builder for a platform, and the reason for the operator.
+    pub fn choose(&self, project: &Project, platform: &str) -> (Builder<'static>, String) {
         let (own, wanted) = (&self.platform, platforms::without_variant(platform));
         let need = match project.default_platform.as_deref() == Some(platform) {
             true => "`DOCKER_DEFAULT_PLATFORM` names that platform",
             false => "a host has that platform",
         };
-        let is_on_host = wanted != *own && !self.runnable.contains(&wanted);
-        let reason = match (wanted == *own, is_on_host) {
-            (true, _) => format!("{need}, and so has this machine"),
-            (false, false) => format!("{need}, and this machine ({own}) can emulate it"),
-            (false, true) => format!("{need}, and this machine ({own}) has no emulator for it"),
-        };
-        Choice { is_on_host, reason }
+        if wanted == *own {
+            (Builder::Local, format!("{need}, and so has this machine"))
+        } else if self.runnable.contains(&wanted) {
+            (
+                Builder::Local,
+                format!("{need}, and this machine ({own}) can emulate it"),
+            )
+        } else {
+            (
+                Builder::Pool,
+                format!("{need}, and this machine ({own}) has no emulator for it"),
+            )
+        }
     }
 }
 

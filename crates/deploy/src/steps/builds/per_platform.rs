@@ -18,6 +18,7 @@ use hoist_plan::resources::{images, own_names};
 /// The builds of one engine for one platform.
 struct Batch<'a> {
     engine: &'a Engine,
+    is_on_host: bool,
     platform: &'a str,
     /// The name of the image on the engine, by service name.
     names: BTreeMap<&'a str, &'a ImageName>,
@@ -39,18 +40,19 @@ pub(crate) async fn build(
             let engine = engine_of(&image, part)?;
             let batch = batches.entry((&engine.name, &part.platform)).or_insert_with(|| Batch {
                 engine,
+                is_on_host: part.is_on_host,
                 platform: &part.platform,
                 names: BTreeMap::new(),
             });
             batch.names.insert(&service.name, &part.name);
-            let place = match &part.choice {
+            let place = match &part.reason {
                 None => format!("on {}", engine.name),
-                Some(choice) if choice.is_on_host => format!("on {}: {}", engine.name, choice.reason),
-                Some(choice) => format!("here: {}", choice.reason),
+                Some(reason) if part.is_on_host => format!("on {}: {reason}", engine.name),
+                Some(reason) => format!("here: {reason}"),
             };
             (operator.events).note(format!("building `{image}` for {} {place}", part.platform));
         }
-        if builds.parts.iter().any(|part| part.choice.is_some()) {
+        if builds.parts.iter().any(|part| part.reason.is_some()) {
             built_from::mark_foreign(operator, &image);
         }
         if !built.contains(&image) {
@@ -93,6 +95,9 @@ impl Batch<'_> {
         }
         let adapted = Arc::new(adapted);
         let services: Vec<&Service> = involved.iter().map(|one| &adapted.services[&one.name]).collect();
+        for name in self.names.values().filter(|_| self.is_on_host) {
+            self.keep_former(project, name).await?;
+        }
         builds::in_order(&adapted, operator, Some(self.engine), &services).await?;
         for name in self.names.values() {
             let finishing = self.finish(project, operator, name);
@@ -101,6 +106,21 @@ impl Batch<'_> {
                 .await??;
         }
         Ok(())
+    }
+
+    /// Gives the former build a second name. The containerd image store drops an image whose only name
+    /// a build takes, and a rollback needs it.
+    async fn keep_former(&self, project: &Project, name: &ImageName) -> Result<(), EngineError> {
+        let former = match self.engine.inspect_image(name.as_str()).await {
+            Err(error) if error.is_not_found() => return Ok(()),
+            found => found?,
+        };
+        match former.id {
+            Some(id) if !former.repo_tags.iter().flatten().any(|tag| own_names::is_own(tag)) => {
+                self.engine.tag(&id, &own_names::mark(&project.name, name, &id)).await
+            }
+            _ => Ok(()),
+        }
     }
 
     async fn finish(&self, project: &Project, operator: &Operator, name: &ImageName) -> Result<(), DeployError> {
