@@ -83,7 +83,7 @@ async fn on_host(
             Obstacle::Unreadable(inner) => {
                 let shown = project_files::shown(&below(&source, inner));
                 format!(
-                    "service `{name}` runs as user {number}, who cannot read `{shown}`; run `chmod -R o+rX {}` and \
+                    "service `{name}` runs as user {number}, who cannot read `{shown}`; run `chmod -R a+rX {}` and \
                      `hoist up`",
                     word(&project_files::shown(&source))
                 )
