@@ -18,8 +18,8 @@ use hoist_deploy::commands::service_images;
 
 /// Build the images of services.
 ///
-/// Uses the engine of the current Docker context, unless `x-build` or `--on` names another one. The
-/// next `up` copies the images to the hosts.
+/// Uses the engine of the current Docker context, unless `x-build` or `--on` names another one, or only
+/// a host can build for the hosts' platform. The next `up` copies the images to the hosts.
 #[derive(Debug, Args)]
 pub struct BuildArguments {
     /// Limit to these services
