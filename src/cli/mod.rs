@@ -60,14 +60,14 @@ impl Arguments {
             plugin::split(std::env::args_os().collect()).unwrap_or_else(|error| error.exit());
         let root = Self::command();
         let words = command_line::with_globals_first(&root, words);
-        let matches = root.clone().try_get_matches_from(&words);
+        let matches = root.try_get_matches_from(&words);
         let matches = matches.unwrap_or_else(|error| match error.kind() {
             ErrorKind::DisplayHelp | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => help::command()
                 .try_get_matches_from(&words)
                 .err()
                 .unwrap_or(error)
                 .exit(),
-            _ => refusals::explain(&root, &words, error).exit(),
+            _ => refusals::explain(&Self::command(), &words, error).exit(),
         });
         let parsed = Self::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
         Arguments {
