@@ -8,6 +8,7 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    hoist_base::commit::set(include_str!(env!("HOIST_COMMIT_FILE")));
     hoist::cli::panic::report_and_exit();
     hoist::open_files::raise_limit();
     // Two TLS stacks in this process must use the same cryptography provider. Install it before

@@ -6,7 +6,7 @@ use crate::cli::error::CliError;
 use crate::cli::options::format::TextFormat;
 use crate::ui::output::Output;
 
-/// Print the version.
+/// Print the version, and the commit if it is known.
 #[derive(Debug, Args)]
 pub struct VersionArguments {
     /// Print only the number
@@ -19,11 +19,12 @@ pub struct VersionArguments {
 
 /// Prints the version.
 pub fn version(arguments: VersionArguments, output: &Output) -> Result<(), CliError> {
-    let version = env!("CARGO_PKG_VERSION");
-    output.data(&match (arguments.short, arguments.format) {
-        (true, _) => version.to_owned(),
-        (false, TextFormat::Json) => serde_json::json!({ "version": version }).to_string(),
-        (false, TextFormat::Text) => format!("Hoist version {version}"),
+    let (version, commit) = (env!("CARGO_PKG_VERSION"), hoist_base::commit::get());
+    output.data(&match (arguments.short, arguments.format, commit) {
+        (true, ..) => version.to_owned(),
+        (false, TextFormat::Json, _) => serde_json::json!({ "version": version, "commit": commit }).to_string(),
+        (false, TextFormat::Text, Some(commit)) => format!("Hoist version {version}\ncommit {commit}"),
+        (false, TextFormat::Text, None) => format!("Hoist version {version}"),
     });
     Ok(())
 }

@@ -2,6 +2,8 @@
 //! private files, and text that is safe to print.
 
 pub mod age;
+#[doc(hidden)]
+pub mod commit;
 pub mod difference;
 pub mod machine;
 pub mod private_file;
