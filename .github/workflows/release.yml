@@ -9,13 +9,13 @@ permissions:
   contents: read
 
 jobs:
-  # The files of every platform carry the controller for both architectures of hosts.
-  controller:
+  build:
     strategy:
       matrix:
-        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+        # The first one builds for both processors.
+        runner: [ubuntu-24.04, macos-15-intel, macos-15]
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 90
+    timeout-minutes: 120
     steps:
       - uses: actions/checkout@v4
       - name: Compare the tag with the version in Cargo.toml
@@ -30,33 +30,7 @@ jobs:
           rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
           rustup toolchain install "$rust" --profile minimal
           rustup override set "$rust"
-      - run: setup/packages dist && setup/dist controller
-      - uses: actions/upload-artifact@v4
-        with:
-          name: controller-${{ matrix.runner }}
-          path: target/dist/hoist-controller-*
-          if-no-files-found: error
-
-  build:
-    needs: controller
-    strategy:
-      matrix:
-        runner: [ubuntu-24.04, ubuntu-24.04-arm, macos-15-intel, macos-15]
-    runs-on: ${{ matrix.runner }}
-    timeout-minutes: 90
-    steps:
-      - uses: actions/checkout@v4
-      # Another Rust version produces other files. The override precedes rust-toolchain.toml.
-      - run: |
-          rust=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-          rustup toolchain install "$rust" --profile minimal
-          rustup override set "$rust"
-      - uses: actions/download-artifact@v4
-        with:
-          pattern: controller-*
-          merge-multiple: true
-          path: target/controllers
-      - run: make dist CONTROLLERS=target/controllers
+      - run: make dist
       - uses: actions/upload-artifact@v4
         with:
           name: dist-${{ matrix.runner }}
