@@ -1,5 +1,7 @@
 //! Finds the program `hoist-controller` of this installation, and makes its image.
 
+mod command;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, Read};
@@ -25,25 +27,62 @@ pub(crate) struct Program {
     pub machine: &'static str,
 }
 
-impl Program {
-    /// Returns a build that one of the managers can run.
-    pub(crate) fn find(nodes: &[ObservedNode]) -> Result<Program, IngressError> {
-        let own = std::env::current_exe().and_then(std::fs::canonicalize).ok();
-        Program::near(own.as_deref().and_then(Path::parent), nodes)
+/// The places where this installation may have builds.
+pub(crate) struct Programs {
+    /// The folder of `hoist`.
+    own: Option<PathBuf>,
+    /// The folder for builds that the operator adds. Those of another commit are elsewhere.
+    added: PathBuf,
+}
+
+impl Programs {
+    /// `state` is Hoist's state directory.
+    pub(crate) fn of(state: &Path) -> Programs {
+        let program = std::env::current_exe().and_then(std::fs::canonicalize).ok();
+        let build = hoist_base::commit::get().unwrap_or(env!("CARGO_PKG_VERSION"));
+        Programs {
+            own: program.as_deref().and_then(Path::parent).map(Path::to_owned),
+            added: state.join(format!("controllers/{build:.12}")),
+        }
     }
 
     /// Returns the build for a processor, such as `x86_64`.
-    pub(crate) fn for_machine(machine: &str) -> Option<Program> {
-        let (id, architecture) = (machine.to_owned(), machine.to_owned());
-        Program::find(&[ObservedNode {
-            id,
-            architecture,
-            manager: true,
-            ..ObservedNode::default()
-        }])
-        .ok()
+    pub(crate) fn for_machine(&self, machine: &str) -> Result<Program, IngressError> {
+        let name = format!("{NAME}-{machine}");
+        let installed = (self.own.iter()).flat_map(|own| [own.join(NAME), own.join("../lib/hoist").join(&name)]);
+        let mut all = installed.chain([self.added.join(&name)]).filter_map(Program::at);
+        all.find(|program| program.machine == machine).ok_or_else(|| {
+            let platform = platforms::own("linux", machine);
+            if MACHINES.iter().all(|(_, known)| *known != machine) {
+                return IngressError::NoController { platform };
+            }
+            let hint = command::hint(self.own.as_deref(), &platform, &self.added);
+            IngressError::ControllerNotBuilt { platform, hint }
+        })
     }
 
+    /// Returns the builds for the hosts' processors. A manager can run at least one of them.
+    pub(crate) fn for_pool(&self, nodes: &[ObservedNode]) -> Result<Vec<Program>, IngressError> {
+        // A host that is only planned has no platform yet.
+        let known = Vec::from_iter(nodes.iter().filter(|node| !node.id.is_empty()));
+        let is_used = |machine: &&str| known.is_empty() || known.iter().any(|node| node.architecture == *machine);
+        let machines = MACHINES.map(|(_, machine)| machine).into_iter().filter(is_used);
+        let found = Vec::from_iter(machines.filter_map(|machine| self.for_machine(machine).ok()));
+        let mut managers = Vec::from_iter(known.iter().filter(|node| node.manager));
+        let fits = |own: &Program| managers.is_empty() || managers.iter().any(|node| node.architecture == own.machine);
+        if found.iter().any(fits) {
+            return Ok(found);
+        }
+        // The error names a processor for which a build can be added.
+        managers.retain(|node| MACHINES.iter().any(|(_, machine)| node.architecture == *machine));
+        let first = managers.first().copied().or(known.iter().find(|node| node.manager));
+        Ok(vec![
+            self.for_machine(first.map_or(MACHINES[0].1, |node| &node.architecture))?,
+        ])
+    }
+}
+
+impl Program {
     /// Returns the files that run in a folder of any container, and the words that start them there.
     pub(crate) fn in_folder(&self, folder: &str) -> io::Result<(Vec<UploadedFile>, Vec<String>)> {
         let place = |path: &Path| format!("{folder}/{}", path.file_name().unwrap_or_default().display());
@@ -67,21 +106,6 @@ impl Program {
         }
         words.push(format!("/{}", place(&self.path)));
         Ok((files, words))
-    }
-
-    fn near(folder: Option<&Path>, nodes: &[ObservedNode]) -> Result<Program, IngressError> {
-        // A host that is only planned has no platform yet.
-        let managers = Vec::from_iter(nodes.iter().filter(|node| node.manager && !node.id.is_empty()));
-        let of_release = MACHINES.map(|(_, machine)| format!("../lib/hoist/{NAME}-{machine}"));
-        let names = [NAME.to_owned()].into_iter().chain(of_release);
-        let mut all = names.filter_map(|name| Program::at(folder?.join(name)));
-        let found =
-            all.find(|program| managers.is_empty() || managers.iter().any(|node| node.architecture == program.machine));
-        found.ok_or_else(|| IngressError::NoController {
-            platform: managers
-                .first()
-                .map_or_else(|| "Linux".to_owned(), |node| platforms::of_node(node)),
-        })
     }
 
     fn at(path: PathBuf) -> Option<Program> {
@@ -224,14 +248,15 @@ mod tests {
                 architecture: machine.into(),
                 ..Default::default()
             };
-            Program::near(Some(&prefix.path().join("bin")), &[node])
+            let (own, added) = (Some(prefix.path().join("bin")), prefix.path().join("added"));
+            Programs { own, added }.for_pool(&[node])
         };
-        assert_eq!(find("aarch64").unwrap().machine, "aarch64");
-        assert_eq!(
-            find("x86_64").unwrap_err(),
-            IngressError::NoController {
-                platform: "linux/amd64".into()
-            }
-        );
+        assert_eq!(find("aarch64").unwrap()[0].machine, "aarch64");
+        let error = find("x86_64").unwrap_err();
+        assert!(matches!(error, IngressError::ControllerNotBuilt { platform, .. } if platform == "linux/amd64"));
+        write("added/hoist-controller-x86_64", b"\x7fELF", 62);
+        assert_eq!(find("x86_64").unwrap()[0].machine, "x86_64");
+        let platform = "linux/riscv64".into();
+        assert_eq!(find("riscv64").unwrap_err(), IngressError::NoController { platform });
     }
 }

@@ -15,6 +15,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 
 use super::builders::Builders;
+use super::controller_program::Programs;
 use super::error::{DeployError, LocatedError};
 use super::hosts::preflight::Preflight;
 use super::operator::Operator;
@@ -32,7 +33,7 @@ use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation, RetryPo
 use hoist_hosts::providers::Providers;
 use hoist_plan::operations::revision::Digests;
 use hoist_plan::preflight::external;
-use hoist_plan::resources::images;
+use hoist_plan::resources::{images, platforms};
 use hoist_plan::{self as plan, Intent, ObjectKind, Plan, Situation};
 
 /// Retries while a host does not answer. The limit covers a leader election (up to 20 s) and the
@@ -219,6 +220,11 @@ impl Session {
         }
         origin::observe(&self.operator, project, engines, builder, &mut observed).await;
         keepers::observe(engines, &mut observed).await;
+        if platforms::are_mixed(observed.nodes())
+            && let Ok(found @ [_, _, ..]) = Programs::of(&self.operator.state).for_pool(observed.nodes()).as_deref()
+        {
+            observed.controller_builds = found.iter().map(|own| own.machine).collect();
+        }
         if observed.target().is_cluster() || project.hosts.is_empty() {
             aliases::observe(engines, project, builder, &mut observed).await?;
         }

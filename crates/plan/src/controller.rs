@@ -3,6 +3,8 @@
 
 mod change;
 mod problems;
+#[doc(hidden)]
+pub mod processors;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -206,6 +208,12 @@ pub(crate) fn difference(wanted: Option<&ServicePlan>, observed: &Observation) -
         (Some(wanted), Some(running)) if !wanted.is_met_by(running) => Some("the controller changes"),
         (Some(_), Some(running)) if kept_images::missing(observed, running).is_some() => {
             Some("a host lacks the image of the controller")
+        }
+        (Some(wanted), Some(running))
+            if wanted.exact_image.is_none()
+                && (observed.controller_builds.iter()).any(|machine| processors::excludes(running, machine)) =>
+        {
+            Some("the controller gets its build for another processor")
         }
         (Some(wanted), Some(_)) => {
             (wanted.must_be == Readiness::Running && !runs(ingress)).then_some("the controller does not run")

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use crate::controller_program::Program;
+use crate::controller_program::Programs;
 use crate::error::{DeployError, LocatedError};
 use crate::operator::Operator;
 use crate::polling::interruptible;
@@ -51,7 +51,8 @@ impl Preflight<'_> {
             _ => false,
         };
         if plan.steps.iter().any(needs_program) {
-            Program::find(observed.nodes()).map_err(|error| LocatedError::all(project, vec![error.into()]))?;
+            let found = Programs::of(&self.operator.state).for_pool(observed.nodes());
+            found.map_err(|error| LocatedError::all(project, vec![error.into()]))?;
         }
         // The executor reports the interruption.
         let mut reports = interruptible(&self.operator.interrupt, self.query(&plan.requirements))

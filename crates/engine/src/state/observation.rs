@@ -68,6 +68,9 @@ pub struct Observation {
     pub keepers: Vec<ObservedContainer>,
     /// The images that need a keeper, each with the hosts that should have it and do not.
     pub missing_images: BTreeMap<ImageName, BTreeSet<String>>,
+    /// The processors for which this installation has the controller, if the hosts need several builds.
+    #[doc(hidden)]
+    pub controller_builds: Vec<&'static str>,
     /// The images that this command has pulled already. In a cluster, each value has the current
     /// digest.
     pub pulled: BTreeMap<ImageName, ImageName>,

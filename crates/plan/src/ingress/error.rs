@@ -57,6 +57,10 @@ pub enum IngressError {
     /// The image of the controller cannot be made.
     #[error("the pool needs the program `hoist-controller` for {platform}, and this installation of Hoist has none")]
     NoController { platform: String },
+    /// The same for a platform whose build one command adds.
+    #[doc(hidden)]
+    #[error("the pool needs the program `hoist-controller` for {platform}, and this installation of Hoist has none")]
+    ControllerNotBuilt { platform: String, hint: String },
 }
 
 impl IngressError {
@@ -73,6 +77,7 @@ impl IngressError {
             IngressError::Clash { .. }
             | IngressError::Mixed { .. }
             | IngressError::NoController { .. }
+            | IngressError::ControllerNotBuilt { .. }
             | IngressError::Unreadable { .. }
             | IngressError::Invalid { .. }
             | IngressError::ReservedNetwork { .. } => None,
@@ -119,18 +124,13 @@ impl IngressError {
                 format!("give `{by}` a route in `x-ingress` instead of `ports`, or use your own certificate")
             }
             IngressError::NoController { platform } => {
-                // Hosts that do not exist yet have no platform.
-                let platform = if platform.contains('/') {
-                    platform
-                } else {
-                    "linux/amd64"
-                };
                 let image = concat!("hoist-controller:", env!("CARGO_PKG_VERSION"));
                 format!(
                     "in a clone of Hoist's repository, run `docker build --platform {platform} --tag {image} --file \
                      crates/controller/Dockerfile .`; then add `controller: {{image: \"{image}\"}}` to `x-pool`"
                 )
             }
+            IngressError::ControllerNotBuilt { hint, .. } => hint.clone(),
             IngressError::ReservedNetwork { .. } => "use a network with another name".into(),
             IngressError::Unreadable { .. } => {
                 "use the version of Hoist that created the service, or recreate the service with this version".into()

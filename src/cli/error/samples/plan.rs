@@ -358,7 +358,11 @@ pub fn ingress() -> Vec<Sample> {
             by: "blog_nginx".into()
         },
         NoController {
-            platform: "linux/arm64".into()
+            platform: "linux/riscv64".into()
+        },
+        ControllerNotBuilt {
+            platform: "linux/amd64".into(),
+            hint: "build it with `DOCKER_BUILDKIT=1 docker build --platform linux/amd64 --output …`".into()
         },
         ReservedNetwork {
             key: "front".into(),

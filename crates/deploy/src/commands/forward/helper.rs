@@ -14,12 +14,13 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::commands::access::HostAccess;
 use crate::commands::one_off;
 use crate::commands::selection::Replica;
-use crate::controller_program::Program;
+use crate::controller_program::Programs;
 use crate::error::DeployError;
 use hoist_bootstrap::Tunnel;
 use hoist_engine::attach::Attachment;
 use hoist_engine::error::cause_chain;
 use hoist_engine::{EngineError, labels, models};
+use hoist_plan::ingress::IngressError;
 
 const NAME: &str = "hoist-forward";
 /// The pause between two signs of life for the container.
@@ -67,10 +68,12 @@ impl Helper {
             key: hoist_plan::controller::NAME.to_owned(),
             reason,
         };
-        let program = Program::for_machine(&machine).ok_or_else(|| {
-            unusable(format!(
-                "`forward` needs it for Linux on {machine}; install a release of Hoist, which has it"
-            ))
+        let program = Programs::of(&access.operator.state).for_machine(&machine);
+        let program = program.map_err(|error| match error {
+            IngressError::ControllerNotBuilt { hint, .. } => {
+                unusable(format!("`forward` needs it for Linux on {machine}; {hint}"))
+            }
+            _ => unusable(format!("`forward` needs hosts with x86_64 or arm64, not {machine}")),
         })?;
         let (files, mut words) = program.in_folder(NAME).map_err(|error| unusable(error.to_string()))?;
         words.push("forward".to_owned());

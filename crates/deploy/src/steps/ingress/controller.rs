@@ -1,22 +1,21 @@
 //! Creates, updates and removes the controller, for the duties that all projects give it.
 
+mod image;
+
 use std::collections::BTreeSet;
 
-use super::automatic::failed;
 use super::{bring_up_service, claimed};
-use crate::controller_program::Program;
 use crate::error::StepError;
 use crate::state::format;
 use crate::step_context::StepContext;
-use crate::steps::images::{keepers, of_system};
+use crate::steps::images::keepers;
 use crate::steps::{remove_resource, services};
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{ObservedIngress, ObservedNode, ObservedService};
-use hoist_engine::{ImageName, alerts, labels};
+use hoist_engine::{alerts, labels};
 use hoist_plan::ServicePlan;
 use hoist_plan::controller::{self, Duties, NAME};
 use hoist_plan::ingress::Claim;
-use hoist_plan::resources::images::image_of;
 
 fn own_label() -> String {
     format!("{}={}", labels::SYSTEM, labels::SYSTEM_CONTROLLER)
@@ -148,42 +147,9 @@ async fn start(
     nodes: &[ObservedNode],
 ) -> Result<(), StepError> {
     let (context, running) = (&own_context(context), found.controller.as_ref());
+    let (image, constraints) = Box::pin(image::provide(context, &planned, running, nodes)).await?;
     let placement = &mut planned.spec.task_template.get_or_insert_default().placement;
-    let image = match (&planned.exact_image, Program::find(nodes)) {
-        (Some(named), _) => of_system::pinned(context, named, NAME, None).await?,
-        (None, Ok(program)) => {
-            let constraints = placement.get_or_insert_default().constraints.get_or_insert_default();
-            constraints.push(format!("node.platform.arch=={}", program.machine));
-            let id = context.unless_interrupted(import(context, &program, nodes)).await??;
-            of_system::pinned(context, &planned.image, NAME, Some(id)).await?
-        }
-        // An operator without the program keeps the one that runs, if it knows the jobs' format.
-        (None, Err(error)) => {
-            *placement = running.and_then(|own| own.spec.task_template.as_ref()?.placement.clone());
-            let needed = planned.spec.labels.as_ref().and_then(controller::format_in);
-            let fitting = running.filter(|own| controller::format_in(&own.labels) >= needed);
-            let current = fitting.and_then(image_of).ok_or(error)?;
-            of_system::pinned(context, &planned.image, NAME, Some(current)).await?
-        }
-    };
+    let all = placement.get_or_insert_default().constraints.get_or_insert_default();
+    all.extend(constraints);
     bring_up_service(context, &planned, running, image).await
-}
-
-/// Returns the id of the program's image on a host. This needs no engine on the operator's machine.
-async fn import(context: &StepContext, program: &Program, nodes: &[ObservedNode]) -> Result<ImageName, StepError> {
-    let (name, archive) = program.image().map_err(failed)?;
-    let fitting = nodes
-        .iter()
-        .filter(|node| node.ready && node.architecture == program.machine);
-    let hosts = Vec::from_iter(fitting.filter_map(|node| context.engines.hosts.get(node.host_name())));
-    for host in &hosts {
-        if let Some(found) = host.image(&name).await? {
-            return Ok(ImageName::parse(&found.id));
-        }
-    }
-    let host = hosts.first().ok_or_else(|| failed("no host of its platform answers"))?;
-    host.import_image(&name, archive).await?;
-    Ok(ImageName::parse(
-        &host.inspect_image(&name).await?.id.unwrap_or_default(),
-    ))
 }

@@ -55,7 +55,7 @@ impl State {
                     "node.ip" => constraint.accepts(&node.address()),
                     "node.role" => constraint.accepts(node.spec.text("Role")),
                     "node.platform.os" => constraint.accepts("linux"),
-                    "node.platform.arch" => constraint.accepts("x86_64"),
+                    "node.platform.arch" => constraint.accepts(&self.hosts[node.host].architecture),
                     _ => match (label("node.labels."), label("engine.labels.")) {
                         (Some(name), _) => constraint.accepts(node.spec["Labels"].text(name)),
                         (None, Some(_)) => constraint.accepts(""),
