@@ -1,7 +1,7 @@
 //! Finds the Git commit of the sources, for `src/main.rs`.
 //!
-//! Cargo compiles the whole package and its tests again whenever this script runs. So it names the file
-//! in which Git keeps the commit, if there is one. A new commit then compiles only `src/main.rs`.
+//! Cargo compiles the whole package and its tests again whenever this script runs. So it names Git's log of
+//! `HEAD`, whose last line has the commit. A new commit then compiles only `src/main.rs`.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -23,17 +23,21 @@ fn git_file(name: &str) -> Option<PathBuf> {
 }
 
 fn main() -> io::Result<()> {
-    let branch = git(&["symbolic-ref", "HEAD"]).and_then(|name| git_file(&name));
-    // `git gc` moves the file of a branch into `packed-refs`.
-    let (file, watched): (PathBuf, &[&str]) = match branch.filter(|_| git_file("packed-refs").is_some()) {
-        Some(file) => (file, &["HEAD", "packed-refs"]),
+    let commit = git(&["rev-parse", "--verify", "HEAD"]).unwrap_or_default();
+    let is_current = |log: &PathBuf| {
+        let text = fs::read_to_string(log).unwrap_or_default();
+        text.lines().last().and_then(|line| line.get(41..81)) == Some(&commit)
+    };
+    let (log, watched): (PathBuf, &[&str]) = match git_file("logs/HEAD").filter(is_current) {
+        // The script runs again if the repository is gone.
+        Some(log) => (log, &["config"]),
         None => {
-            let file = Path::new(&env::var_os("OUT_DIR").unwrap_or_default()).join("commit");
-            fs::write(&file, git(&["rev-parse", "--verify", "HEAD"]).unwrap_or_default())?;
-            (file, &["HEAD", "refs/heads", "reftable"])
+            let log = Path::new(&env::var_os("OUT_DIR").unwrap_or_default()).join("log");
+            fs::write(&log, format!("{commit:.40} {commit}\n"))?;
+            (log, &["HEAD", "refs/heads", "reftable"])
         }
     };
-    println!("cargo::rustc-env=HOIST_COMMIT_FILE={}", file.display());
+    println!("cargo::rustc-env=HOIST_GIT_LOG={}", log.display());
     println!("cargo::rerun-if-changed=build.rs");
     for path in watched.iter().filter_map(|name| git_file(name)) {
         println!("cargo::rerun-if-changed={}", path.display());

@@ -7,8 +7,25 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// `build.rs` names the log. Nothing else of it gets into the program.
+static COMMIT: Option<[u8; 40]> = last_commit(include_bytes!(env!("HOIST_GIT_LOG")));
+
+/// Each line of the log starts with the former commit, a space, and the new commit.
+const fn last_commit(log: &[u8]) -> Option<[u8; 40]> {
+    let mut start = log.len().saturating_sub(1);
+    while start > 0 && log[start - 1] != b'\n' {
+        start -= 1;
+    }
+    match log.split_at_checked(start + 41) {
+        Some((_, rest)) => rest.first_chunk().copied(),
+        None => None,
+    }
+}
+
 fn main() -> ExitCode {
-    hoist_base::commit::set(include_str!(env!("HOIST_COMMIT_FILE")));
+    if let Some(Ok(commit)) = COMMIT.as_ref().map(|digits| str::from_utf8(digits)) {
+        hoist_base::commit::set(commit);
+    }
     hoist::cli::panic::report_and_exit();
     hoist::open_files::raise_limit();
     // Two TLS stacks in this process must use the same cryptography provider. Install it before
