@@ -10,12 +10,10 @@ const DOCKERFILE: &str = "crates/controller/program.Dockerfile";
 pub(super) fn hint(own: Option<&Path>, platform: &str, output: &Path) -> String {
     // `cargo install` records where each program came from. Other installations have no such file.
     let record = own.and_then(|own| std::fs::read_to_string(own.with_file_name(".crates.toml")).ok());
-    let published = Some(env!("CARGO_PKG_REPOSITORY"))
-        .filter(|address| !address.is_empty())
-        .zip(hoist_base::commit::get())
-        .map(|(address, commit)| format!("git+{address}#{commit}"));
-    let source = record.as_deref().and_then(installed_from).or(published.as_deref());
-    let (place, sources) = match source.and_then(arguments) {
+    let source = record.as_deref().and_then(installed_from);
+    // Without an address in the manifest, this is no URL.
+    let source = source.unwrap_or(concat!("git+", env!("CARGO_PKG_REPOSITORY")));
+    let (place, sources) = match arguments(source, hoist_base::commit::get()) {
         Some(sources) => ("", sources),
         None => ("in Hoist's sources, ", format!("--file {DOCKERFILE} .")),
     };
@@ -33,7 +31,7 @@ fn installed_from(record: &str) -> Option<&str> {
 }
 
 /// Returns the arguments of `docker build` for a source in Cargo's notation.
-fn arguments(source: &str) -> Option<String> {
+fn arguments(source: &str, commit: Option<&str>) -> Option<String> {
     let address = url::Url::parse(source.split_once('+')?.1).ok()?;
     if let Some(folder) = (address.scheme() == "file").then(|| address.to_file_path().ok()) {
         let [file, folder] = [folder.as_ref()?.join(DOCKERFILE), folder?].map(|path| word(&path.to_string_lossy()));
@@ -44,6 +42,8 @@ fn arguments(source: &str) -> Option<String> {
     let path = address.path().trim_end_matches('/').trim_end_matches(".git");
     repository.set_path(&format!("{path}.git"));
     repository.set_query(None);
+    // `cargo binstall` records the newest commit, but installs a release.
+    repository.set_fragment(commit.or(address.fragment()));
     repository.set_password(None).ok()?;
     // The name of a user may be a token.
     if repository.scheme() != "ssh" {
@@ -79,6 +79,8 @@ mod tests {
         );
         assert_eq!(sources("path+file:///my%20clone"), "'/my clone/FILE' '/my clone'`");
         assert_eq!(sources("git+file:///clone#1f"), "/clone/FILE /clone`");
-        assert!(hint(None, "linux/arm64", root.path()).starts_with("in Hoist's sources, build it"));
+        let of_release = arguments("git+https://example.org/hoist#1f", Some("2e")).unwrap();
+        assert!(of_release.ends_with("hoist.git#2e'"), "{of_release}");
+        assert_eq!(arguments("git+", None), None);
     }
 }
