@@ -1,54 +1,15 @@
 //! Tests `install.sh` and `action.yml` against a server that has the files of a release.
 
-use std::collections::BTreeMap;
 use std::fs;
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
-use hoist_test_support::{CommandResult, run};
+use hoist_test_support::{CommandResult, release_server, run};
 use sha2::{Digest, Sha256};
 
 use crate::packing::{packed, write_script};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
-
-/// Serves the files with GitHub's paths, and returns its address. The repositories `wrong/hoist` and
-/// `cut/hoist` damage each archive.
-fn serve(mut files: BTreeMap<String, Vec<u8>>) -> String {
-    let line = |(name, content): (&String, &Vec<u8>)| format!("{}  {name}\n", hex::encode(Sha256::digest(content)));
-    files.insert("SHA256SUMS".into(), String::from_iter(files.iter().map(line)).into());
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = format!("http://{}", listener.local_addr().unwrap());
-    std::thread::spawn(move || {
-        for mut client in listener.incoming().map(Result::unwrap) {
-            let lines = BufReader::new(&client).lines().map(Result::unwrap);
-            let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
-            let path = head[0].split(' ').nth(1).unwrap();
-            let (folder, name) = path.rsplit_once('/').unwrap();
-            let answer = match files.get(name) {
-                Some(_) if folder.ends_with("/hoist/releases/latest/download") => {
-                    format!("302 Found\r\nlocation: ../../download/v{VERSION}/{name}\r\n\r\n").into_bytes()
-                }
-                Some(content) if folder.ends_with(&format!("/hoist/releases/download/v{VERSION}")) => {
-                    let head = format!("200 OK\r\ncontent-length: {}\r\n\r\n", content.len());
-                    let mut answer = [head.as_bytes(), content].concat();
-                    match (path.split('/').nth(1), name.ends_with(".tar.gz")) {
-                        // The time in the header of gzip has no checksum of its own.
-                        (Some("wrong"), true) => answer[head.len() + 4] ^= 1,
-                        (Some("cut"), true) => answer.truncate(answer.len() / 2),
-                        _ => {}
-                    }
-                    answer
-                }
-                _ => b"404 Not Found\r\n\r\n".to_vec(),
-            };
-            client.write_all(&[b"HTTP/1.0 ", &answer[..]].concat()).unwrap();
-        }
-    });
-    address
-}
 
 /// Runs a script with only these variables. Programs in `home/tools` come first.
 fn shell(home: &Path, script: &str, variables: &[(&str, &str)]) -> CommandResult {
@@ -61,7 +22,10 @@ fn shell(home: &Path, script: &str, variables: &[(&str, &str)]) -> CommandResult
 #[test]
 #[ignore = "needs curl and dpkg-deb: make test"]
 fn release_is_installed_whole_or_not_at_all() {
-    let (server, folder) = (serve(packed()), tempfile::tempdir().unwrap());
+    let mut files = packed();
+    let line = |(name, content): (&String, &Vec<u8>)| format!("{}  {name}\n", hex::encode(Sha256::digest(content)));
+    files.insert("SHA256SUMS".into(), String::from_iter(files.iter().map(line)).into());
+    let (server, folder) = (release_server::serve(files), tempfile::tempdir().unwrap());
     let home = &folder.path().join("a user");
     fs::create_dir_all(home.join("tools")).unwrap();
     let releases = |owner: &str| format!("{server}/{owner}/hoist/releases");

@@ -12,6 +12,7 @@ mod faults;
 mod hosts;
 mod https;
 mod mission;
+mod platforms;
 mod rented;
 mod traffic;
 mod ui;

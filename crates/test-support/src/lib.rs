@@ -17,6 +17,7 @@ mod environment;
 mod local_host;
 mod parts;
 mod project;
+pub mod release_server;
 mod running;
 mod socket_proxy;
 mod ssh;

@@ -50,7 +50,7 @@ fn ids(host: &LocalHost) -> Vec<String> {
 }
 
 /// Puts the static program into the project's folder, so that a build needs no base image.
-pub(super) fn write_busybox(project: &Project) {
+pub fn write_busybox(project: &Project) {
     let container = docker(&["create", "busybox", "true"]);
     let program = project.path("busybox").display().to_string();
     docker(&["cp", &format!("{}:/bin/busybox", container.trim()), &program]);

@@ -13,7 +13,7 @@ mod anonymous_volumes;
 mod attributes;
 mod backups;
 mod bind_mounts;
-mod builders;
+pub mod builders;
 mod changed_attributes;
 mod data;
 mod doctor;
@@ -58,7 +58,7 @@ mod web_cache;
 use hoist_test_support::Project;
 
 /// Creates a project without files. Its resources are removed at the end of the test.
-fn empty_project(test: &str) -> Project {
+pub fn empty_project(test: &str) -> Project {
     Project::new(env!("CARGO_BIN_EXE_hoist"), test)
         .named_by_option()
         .removed_at_end()

@@ -9,7 +9,7 @@ use hoist_test_support::{Project, Running, docker, inside, wait_for};
 use super::{is_on_pool, ok, run, says, start_anew};
 
 /// Returns the command and its local port.
-fn forward(project: &Project, service: &str, port: u16) -> (Running, String) {
+pub fn forward(project: &Project, service: &str, port: u16) -> (Running, String) {
     let mut running = Running::reading_stdout(&mut project.command(&["forward", service, &format!("0:{port}")]));
     let mut local = None;
     running.read_until(|line| {

@@ -1,6 +1,6 @@
 //! Runs a staging environment next to production, with promotion, secrets and a tunnel.
 
-mod forward;
+pub mod forward;
 mod promotion;
 mod secrets;
 mod staging;
