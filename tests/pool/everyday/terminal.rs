@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::io::{Read, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::process::{Child, Command};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
@@ -22,11 +23,15 @@ pub struct Terminal {
 
 impl Terminal {
     pub fn start(mut command: Command) -> Terminal {
-        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
-        let keyboard = File::from(pty::openpt(flags).unwrap());
+        let mut options = File::options();
+        let flags = OpenptFlags::NOCTTY.bits().cast_signed();
+        options.read(true).write(true).custom_flags(flags);
+        let keyboard = options.open("/dev/ptmx").unwrap();
+        pty::grantpt(&keyboard).unwrap();
         pty::unlockpt(&keyboard).unwrap();
         set_size(&keyboard, 24, 80);
-        let peer = || pty::ioctl_tiocgptpeer(&keyboard, flags).unwrap();
+        let name = pty::ptsname(&keyboard, []).unwrap().into_string().unwrap();
+        let peer = || options.open(&name).unwrap();
         let child = command.stdin(peer()).stdout(peer()).stderr(peer()).spawn().unwrap();
         let (sender, screen) = channel();
         let mut reader = keyboard.try_clone().unwrap();
