@@ -22,7 +22,7 @@ use hoist_deploy::commands::selection::Selection;
 use hoist_deploy::event::{Event, Events};
 use hoist_deploy::pool::Pool;
 use hoist_deploy::{DeployError, Operator};
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::logs::LogOptions;
 
 /// Pause between two measurements.
@@ -135,7 +135,7 @@ async fn measure(selection: &Selection, mut pool: Pool, reader: &Operator, view:
             view.borrow_mut().update(snapshot.map_err(|error| reason(&error)));
             tokio::time::sleep(PAUSE).await;
         }
-        pool = selection.connect(reader).await.unwrap_or(pool);
+        pool = selection.connect(reader).await.logged().unwrap_or(pool);
     }
 }
 

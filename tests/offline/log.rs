@@ -162,7 +162,10 @@ services: {web: {image: nginx}}
     for (host, port) in [("lab-1", "port 1:"), ("lab-2", "port 2:")] {
         let own = format!(":host{{name={host}}}:ssh{{host={host} address=127.0.0.1}}");
         let is_named = |line: &&str| line.contains("command{name=hosts project=shop}:") && line.contains(&own);
-        let failed: Vec<&str> = log.lines().filter(|line| line.contains(port)).collect();
+        let ignored = format!("ignored: host `{host}`");
+        let is_attempt = |line: &&str| line.contains(port) && !line.contains(&ignored);
+        let failed: Vec<&str> = log.lines().filter(is_attempt).collect();
+        assert!(log.contains(&ignored), "{log}");
         assert!(failed.iter().all(is_named), "{log}");
         assert!(failed[1].contains("attempt{number=2}"), "{log}");
     }

@@ -14,6 +14,7 @@ use super::templates::with_variables;
 use super::{
     BootstrapError, BootstrapProgress, BootstrapSettings, DockerSource, OnBootstrapProgress, SharedLogins, facts,
 };
+use hoist_engine::error::Logged;
 use hoist_engine::wait::{Progress as Waiting, wait_until};
 use hoist_hosts::Host;
 use hoist_hosts::patch_status::{OfferedEngine, Package, PatchStatus};
@@ -201,7 +202,7 @@ impl HostAccess<'_> {
 /// Returns the id of the current boot. `None` if the host shuts down or does not answer.
 async fn boot_of(session: &SshSession) -> Option<String> {
     let asked = tokio::time::timeout(ANSWER_LIMIT, session.run_as_root(REBOOTING, BOOT));
-    let output = asked.await.ok()?.ok().filter(ScriptOutput::success)?;
+    let output = asked.await.logged()?.ok().filter(ScriptOutput::success)?;
     let boot = output.stdout.lines().next_back()?;
     let (kernel, start) = boot.split_once('-')?;
     let is_id = kernel.len() == 8 && start.parse::<u64>().is_ok();

@@ -19,7 +19,7 @@ use crate::keys::{self, NewSecret};
 use crate::{Failure, external_account, now, read};
 use hoist_engine::Engine;
 use hoist_engine::acme::{self, Certificate, ExternalAccount, Issuer};
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(20);
 const POLLING: RetryPolicy = RetryPolicy::new().backoff(1.5).timeout(Duration::from_secs(60));
@@ -196,8 +196,8 @@ impl Ca {
 
     /// Returns the middle of the CA's window for a renewal (RFC 9773), and when to ask again.
     pub(crate) async fn suggested_time(&self, certificate: &Certificate) -> Option<(i64, Duration)> {
-        let account = despite_nonces(async || Ok(self.account().await?)).await.ok()?;
-        let (answer, pause) = account.renewal_info(&renewal_id(certificate)?).await.ok()?;
+        let account = despite_nonces(async || Ok(self.account().await?)).await.logged()?;
+        let (answer, pause) = account.renewal_info(&renewal_id(certificate)?).await.logged()?;
         let window = answer.suggested_window;
         Some((
             window.start.unix_timestamp().midpoint(window.end.unix_timestamp()),

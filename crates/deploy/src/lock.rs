@@ -32,7 +32,7 @@ use crate::state::revisions::{self, Revisions};
 use crate::state::{audit, format};
 use hoist_bootstrap::Tunnel;
 use hoist_compose::Project;
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::{Engines, labels};
 use hoist_plan::operations::revision::{FailedChange, FailedResult};
 
@@ -346,7 +346,8 @@ impl Lock {
         };
         let revisions = Revisions::of(&self.project, &self.operator, engines);
         // If the cluster does not answer, the command's own error reports it.
-        let _ = tokio::time::timeout(KEEP_LIMIT, revisions.add_failed(&change)).await;
+        let storing = tokio::time::timeout(KEEP_LIMIT, revisions.add_failed(&change));
+        storing.await.logged().map(Logged::logged);
     }
 
     async fn release_if_held(&self) {

@@ -15,7 +15,7 @@ use super::error::DeployError;
 use super::event::{Event, Events, HostProgress, ImageProgress};
 use crate::polling::{Interrupted, Wait, interruptible};
 use hoist_bootstrap::pki::{CaAccess, CertificateStore};
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::read_ahead::ReadAhead;
 use hoist_engine::{BuildEnvironment, Endpoint, Engine, EngineError, Logins};
 use hoist_hosts::UnknownHostKeys;
@@ -194,7 +194,7 @@ impl Operator {
             .with_timeout(Duration::from_secs(30))
             .ping()
             .await
-            .ok()
+            .logged()
             .map(|()| engine)
     }
 }

@@ -27,6 +27,7 @@ use super::steps::images::{aliases, keepers, origin};
 use crate::pool::Pool;
 use crate::steps::bind_copies;
 use hoist_compose::Project;
+use hoist_engine::error::Logged;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::quorum::NEW_LEADER;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation, RetryPolicy, observe, retry};
@@ -160,7 +161,7 @@ impl Session {
                 }
             };
             // The plan names one that cannot be read, which must not block every deployment.
-            let last = self.revisions().last(&observed).await.ok().flatten();
+            let last = self.revisions().last(&observed).await.logged().flatten();
             let last = last.filter(|_| project.hosts.is_empty() || engines.manager.is_some());
             self.observe_promoted(last.as_ref(), &mut observed).await?;
             observed.decrypted = last.map(|own| own.decrypted).unwrap_or_default();

@@ -2,6 +2,25 @@
 
 use std::path::PathBuf;
 
+/// For a failure that the caller can do without. It must not take that `None` for an empty answer.
+#[doc(hidden)]
+pub trait Logged<T> {
+    /// Does the same as [`Result::ok`], and logs the error for `-v`.
+    fn logged(self) -> Option<T>;
+}
+
+impl<T, E: std::error::Error> Logged<T> for Result<T, E> {
+    #[track_caller]
+    fn logged(self) -> Option<T> {
+        let place = std::panic::Location::caller();
+        self.inspect_err(|error| log_ignored(error, place)).ok()
+    }
+}
+
+fn log_ignored(error: &dyn std::error::Error, place: &std::panic::Location<'_>) {
+    tracing::debug!(%place, "ignored: {}", cause_chain(error));
+}
+
 /// An error of one engine. The message names the engine and contains the cause.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {

@@ -21,7 +21,7 @@ use crate::docker::restart::restart_unused_engine;
 use crate::{BootstrapError, BootstrapProgress, ReadyHost};
 use hoist_compose::model::PoolNetworks;
 use hoist_engine::cluster::{ClusterSettings, LogSettings};
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::nodes::NodeChange;
 use hoist_engine::{Engine, EngineError, labels};
 
@@ -99,7 +99,7 @@ impl MembershipChange<'_> {
             && let Some(manager) = &state.short_log
         {
             // If this call fails too, the next membership change restores the settings.
-            let _ = manager.tune_cluster(&log(LogSettings::USUAL)).await;
+            manager.tune_cluster(&log(LogSettings::USUAL)).await.logged();
         }
         changed
     }

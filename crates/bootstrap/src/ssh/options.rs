@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::OnceLock;
 
+use hoist_engine::error::Logged;
 use hoist_hosts::{Host, HostKey};
 
 /// The SSH configuration of a CI pipeline. Like `~/.ssh/config`, it holds for the whole process.
@@ -92,7 +93,7 @@ pub(super) async fn configuration(host: &Host) -> String {
         .arg(&host.login.address);
     let output = match hoist_engine::in_memory::current() {
         Some(_) => None,
-        None => ssh.stdin(Stdio::null()).kill_on_drop(true).output().await.ok(),
+        None => ssh.stdin(Stdio::null()).kill_on_drop(true).output().await.logged(),
     };
     output
         .map(|output| String::from_utf8_lossy(&output.stdout).into_owned())

@@ -12,6 +12,7 @@ use crate::jobs::container_of;
 use crate::outside::{Outside, Request};
 use hoist_base::difference::confidential::SecretValues;
 use hoist_engine::alerts::{Alerts, Delivery, Message, Webhook};
+use hoist_engine::error::Logged;
 use hoist_engine::health::{self, Facts};
 use hoist_engine::{Engine, EngineError, LogOptions, labels};
 
@@ -32,7 +33,7 @@ pub(crate) async fn run(engine: &Engine, pool: &str, webhook: &Webhook, outside:
     let (mut unstored, mut pause, mut next_attempt) = (None::<Delivery>, INTERVAL, Instant::now());
     // The lines for the message with this number.
     let mut log = (0, Vec::new());
-    let _left_by_a_killed_controller = engine.remove_secret_reader(&reader(webhook)).await;
+    engine.remove_secret_reader(&reader(webhook)).await.logged();
     loop {
         if unstored.is_none() {
             tokio::time::sleep(INTERVAL).await;
@@ -125,20 +126,20 @@ async fn excerpt(engine: &Engine, message: &Message, webhook: &Webhook) -> Optio
     let services = engine
         .services(&[&format!("{}={project}", labels::PROJECT)])
         .await
-        .ok()?;
+        .logged()?;
     let used = Vec::from_iter(
         services
             .iter()
             .filter_map(|own| container_of(own)?.secrets.as_ref())
             .flatten(),
     );
-    let (mut secrets, reader) = (engine.secrets(&[]).await.ok()?, reader(webhook));
+    let (mut secrets, reader) = (engine.secrets(&[]).await.logged()?, reader(webhook));
     secrets.retain(|found| used.iter().any(|own| own.secret_id.as_ref() == Some(&found.id)));
     let values = SecretValues::of(
         &engine
             .secret_contents(engine, &reader, &Vec::from_iter(&secrets))
             .await
-            .ok()?,
+            .logged()?,
     );
     Some(lines.iter().map(|line| values.hide(line)).collect())
 }

@@ -14,6 +14,7 @@ use crate::state::revisions::Revisions;
 use crate::state::{built_from, digest_key};
 use hoist_compose::model::{Build, PullPolicy};
 use hoist_compose::{Project, Service};
+use hoist_engine::error::Logged;
 use hoist_engine::{Engine, Engines, Fingerprint, ImageName};
 use hoist_plan::digest;
 use hoist_plan::operations::revision::Applied;
@@ -60,7 +61,7 @@ pub(crate) async fn sources_digest(
         let build = one.build.clone();
         let sources = tokio::task::spawn_blocking(move || Fingerprint::of_sources(&build))
             .await
-            .ok()??;
+            .logged()??;
         all.insert(&one.service.name, (one.image.as_str(), &one.exact, sources));
     }
     // Build arguments may be secret.

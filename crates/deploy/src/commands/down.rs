@@ -28,6 +28,7 @@ use crate::steps::execute;
 use crate::steps::{bind_copies, hooks, stop_timeout};
 use futures_util::future::BoxFuture;
 use hoist_compose::Project;
+use hoist_engine::error::Logged;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engines, Observation, labels};
 use hoist_hosts::{Host, ProviderKind, ResourceChange};
@@ -278,7 +279,7 @@ impl<'a> Planner for Down<'a> {
         if let Some(which) = options.images {
             let revisions = Revisions::of(&project.name, operator, &pool.engines);
             // An unreadable revision must not keep a project from being removed.
-            let last = revisions.last_services(observed).await.ok().flatten();
+            let last = revisions.last_services(observed).await.logged().flatten();
             images = images::select(applied, observed, &last.unwrap_or_default(), &options.what, which);
         }
         for host in silent_hosts(pool, observed).into_iter().filter(|_| !options.hosts) {

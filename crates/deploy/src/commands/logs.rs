@@ -30,7 +30,7 @@ use crate::error::DeployError;
 use crate::operator::Operator;
 use crate::pool::{self, Pool};
 use hoist_engine::EngineError;
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::logs::merge::Merge;
 use hoist_engine::logs::{LogLine, LogOptions};
 
@@ -225,7 +225,7 @@ impl<'a> Logs<'a> {
             if let Some((found, pool)) = listed {
                 self.update(found, pool);
                 if let Some((access, manager)) = self.access.as_mut().zip(self.pool.engines.manager.as_ref()) {
-                    let _former_names_stay = access.refresh(&manager.with_timeout(RESTART)).await;
+                    access.refresh(&manager.with_timeout(RESTART)).await.logged();
                 }
             }
         }
@@ -320,7 +320,7 @@ impl<'a> Logs<'a> {
             let project = &*selection.project;
             let other = match rediscover {
                 true if has_no_hosts(project, operator).await => return (FoundReplicas::without_hosts(), None),
-                true => pool::reached(project, operator).await.ok(),
+                true => pool::reached(project, operator).await.logged(),
                 false => None,
             };
             let other = other.filter(|other| endpoints(other) != endpoints(&pool));

@@ -11,6 +11,7 @@ use crate::commands::selection::Selection;
 use crate::error::DeployError;
 use crate::pool::Pool;
 use hoist_engine::activity::ContainerUsage;
+use hoist_engine::error::Logged;
 use hoist_engine::observation::{Health, ObservedContainer, ObservedNode};
 use hoist_engine::{Observation, labels, observe};
 
@@ -122,10 +123,10 @@ async fn measure(
     let restarts = engine
         .inspect_container(&container.id)
         .await
-        .ok()?
+        .logged()?
         .restart_count
         .unwrap_or(0);
-    let usage = engine.usage(&container.id).await.ok()?;
+    let usage = engine.usage(&container.id).await.logged()?;
     Some((Instant::now(), usage, restarts.unsigned_abs()))
 }
 

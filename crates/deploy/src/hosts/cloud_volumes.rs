@@ -13,6 +13,7 @@ use crate::error::DeployError;
 use crate::operator::Operator;
 use hoist_bootstrap::{SshSession, disks};
 use hoist_compose::model::cinder;
+use hoist_engine::error::Logged;
 use hoist_engine::nodes::NodeChange;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engine, Engines};
@@ -223,7 +224,7 @@ impl<'a> PoolVolumes<'a> {
 
     async fn answering(&self, host: &str) -> Option<&Engine> {
         let engine = self.engines.hosts.get(host)?;
-        engine.with_timeout(PING_LIMIT).ping().await.ok().map(|()| engine)
+        engine.with_timeout(PING_LIMIT).ping().await.logged().map(|()| engine)
     }
 
     async fn log_in(&self, host: &Host) -> Result<SshSession, DeployError> {

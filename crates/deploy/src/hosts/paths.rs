@@ -9,6 +9,7 @@ use crate::pool::Pool;
 use hoist_bootstrap::ReadyHost;
 use hoist_bootstrap::paths::{self, End};
 use hoist_engine::SwarmState;
+use hoist_engine::error::Logged;
 use hoist_engine::observation::ObservedNode;
 use hoist_hosts::Host;
 use hoist_plan::resources::encryption::is_encrypted;
@@ -33,7 +34,7 @@ pub(crate) async fn before_new_networks(operator: &Operator, pool: &Pool, plan: 
     let asked = pool.hosts.iter().map(async |host| {
         ObservedNode::of_host(&pool.nodes, &host.name).filter(|node| node.ready && node.active)?;
         // A node has the address that the managers see, which may not be the one of the networks.
-        match pool.engines.hosts.get(&host.name)?.swarm_state().await.ok()? {
+        match pool.engines.hosts.get(&host.name)?.swarm_state().await.logged()? {
             SwarmState::Manager { node_address, .. } | SwarmState::Worker { node_address, .. } => {
                 Some((host, node_address))
             }

@@ -17,7 +17,7 @@ use tokio::time::Instant;
 
 use super::{Attempt, LockCheck, Unlocked};
 use crate::holder::Holder;
-use hoist_engine::error::unless_missing;
+use hoist_engine::error::{Logged, unless_missing};
 use hoist_engine::objects::{VersionedConfig, object_name};
 use hoist_engine::{Engine, EngineError, Engines, labels};
 
@@ -201,7 +201,7 @@ impl ClusterLock {
             return LockCheck::Ours;
         };
         // The end of the command tries again, and reports a failure.
-        let _ = manager.with_timeout(LAST_CALL).remove_config(&id).await;
+        manager.with_timeout(LAST_CALL).remove_config(&id).await.logged();
         LockCheck::Lost(None)
     }
 

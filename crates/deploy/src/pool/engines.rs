@@ -15,6 +15,7 @@ use crate::pool::trust::{self, HostSessions};
 use hoist_bootstrap::pki::TrustError;
 use hoist_bootstrap::{self as bootstrap, BootstrapError, CertificateStore, Tunnel};
 use hoist_compose::Project;
+use hoist_engine::error::Logged;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::quorum::QuorumAnswer;
 use hoist_engine::{Engine, Engines, Quorum, gather};
@@ -105,7 +106,7 @@ pub(super) async fn node_id(engine: &Engine) -> Option<String> {
             .with_timeout(QUERY_LIMIT)
             .swarm_state()
             .await
-            .ok()?
+            .logged()?
             .node_id()?
             .to_owned(),
     )

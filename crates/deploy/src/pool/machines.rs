@@ -16,6 +16,7 @@ use crate::state::json_file;
 use hoist_bootstrap::{self as bootstrap, BootstrapError};
 use hoist_compose::Project;
 use hoist_compose::model::GroupProvider;
+use hoist_engine::error::Logged;
 use hoist_engine::labels;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::quorum::QuorumAnswer;
@@ -123,7 +124,7 @@ async fn node_ids(
             Some(QuorumAnswer::Outside) => Some(Default::default()),
             // Read-only commands do not wait a second time for a host that is off.
             _ if is_recorded && operator.read_only => None,
-            _ => bootstrap::nodes_over_ssh(host, &operator.runtime).await.ok(),
+            _ => bootstrap::nodes_over_ssh(host, &operator.runtime).await.logged(),
         }
     });
     let mut ids = BTreeMap::new();

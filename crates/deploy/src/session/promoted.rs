@@ -10,6 +10,7 @@ use crate::pool::{self, PoolSurvey};
 use crate::state::revisions::Revisions;
 use hoist_compose::model::PullPolicy;
 use hoist_compose::{Project, Service};
+use hoist_engine::error::Logged;
 use hoist_engine::{EngineError, ImageName, Observation};
 use hoist_plan::operations::revision::{Applied, Revision};
 use hoist_plan::resources::images;
@@ -59,7 +60,7 @@ pub(crate) async fn before_builds(
         let last = Revisions::of(&project.name, operator, &engines)
             .all()
             .await
-            .ok()?
+            .logged()?
             .pop()?;
         Some(kept(&last, project, Some(intent)))
     };

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 
 use crate::operator::Operator;
 use hoist_compose::Project;
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::image_list::ListedImage;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, labels};
 use hoist_plan::resources::{images, own_names};
@@ -26,7 +26,10 @@ impl ImagesBefore {
     pub(crate) async fn list(project: &Project, engines: &Engines) -> Self {
         let is_on = project.pool.prune.is_some() && engines.manager.is_some();
         let lists = engines.hosts.iter().filter(|_| is_on).map(async |(host, engine)| {
-            Some((host.clone(), engine.with_timeout(ANSWER_LIMIT).all_images().await.ok()?))
+            Some((
+                host.clone(),
+                engine.with_timeout(ANSWER_LIMIT).all_images().await.logged()?,
+            ))
         });
         ImagesBefore(join_all(lists).await.into_iter().flatten().collect())
     }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::json_file;
 use crate::operator::Operator;
 use hoist_compose::model::Build;
+use hoist_engine::error::Logged;
 use hoist_engine::{Fingerprint, ImageName};
 use hoist_plan::digest;
 
@@ -59,7 +60,7 @@ pub(crate) async fn is_current(operator: &Operator, image: &ImageName, id: &str,
     let build = build.clone();
     tokio::task::spawn_blocking(move || record.inputs.matches(&build))
         .await
-        .ok()?
+        .logged()?
 }
 
 #[cfg(test)]

@@ -12,6 +12,7 @@ use tokio::sync::Mutex;
 use tokio::time::Instant;
 
 use super::task_history::{self, TaskHistory};
+use hoist_engine::error::Logged;
 use hoist_engine::observation::{ObservedNode, ObservedTask, TaskState};
 use hoist_engine::{Engine, EngineError, labels};
 
@@ -109,7 +110,7 @@ impl TaskWatch {
         let id = task.node_id.as_ref()?;
         let mut hosts = self.hosts.lock().await;
         if !hosts.contains_key(id) {
-            let nodes = self.manager.as_ref()?.nodes().await.ok()?;
+            let nodes = self.manager.as_ref()?.nodes().await.logged()?;
             hosts.extend(nodes.iter().map(|node| (node.id.clone(), node.host_name().to_owned())));
         }
         hosts.get(id).cloned()

@@ -8,6 +8,7 @@ use crate::event::Event;
 use crate::step_context::StepContext;
 use hoist_compose::Service;
 use hoist_compose::model::Hook;
+use hoist_engine::error::Logged;
 use hoist_engine::{Engine, EngineError, labels, models};
 use hoist_plan::hook_command;
 
@@ -44,7 +45,7 @@ pub(crate) async fn post_start(
             Err(failure) => failure,
         };
         // Report the failure of the hook, not that of the stop.
-        let _ = engine.stop_container(id, None).await;
+        engine.stop_container(id, None).await.logged();
         return Err(match failure {
             HookFailure::Interrupted => StepError::Interrupted,
             HookFailure::Engine(error) if error.is_conflict() => StepError::ServiceFailed {

@@ -23,7 +23,7 @@ use crate::event::{Event, ImageProgress};
 use crate::state::built_from;
 use crate::step_context::StepContext;
 use hoist_compose::model::PullPolicy;
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::observation::ObservedImage;
 use hoist_engine::transfer::transfer_with;
 use hoist_engine::{Engine, EngineError, ImageName, labels};
@@ -322,6 +322,6 @@ pub(crate) async fn remove_if_unnamed(engine: &Engine, id: &str) {
         .is_ok_and(|image| (image.repo_tags.iter().flatten()).all(|tag| own_names::is_mark(tag, id)))
     {
         // Swarm keeps the containers of ended tasks, which would prevent the removal.
-        let _in_use = engine.remove_image(id, true).await;
+        engine.remove_image(id, true).await.logged();
     }
 }

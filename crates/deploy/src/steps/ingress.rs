@@ -271,12 +271,11 @@ async fn remove_all(context: &StepContext, running: &[ObservedService]) -> Resul
     let removed = running.iter();
     let removing = try_join_all(removed.map(|service| services::remove(context, &service.name, &service.id)));
     let mut removing = std::pin::pin!(removing);
-    while tokio::time::timeout(ingress::old_routers::LEAST_DRAIN, &mut removing)
-        .await
-        .ok()
-        .transpose()?
-        .is_none()
-    {
+    loop {
+        if let Ok(removed) = tokio::time::timeout(ingress::old_routers::LEAST_DRAIN, &mut removing).await {
+            removed?;
+            break;
+        }
         // Not the shared list of tasks, whose lock the removals may hold.
         old_routers::end(&context.engines, manager, &manager.tasks(&[&system_label()]).await?).await?;
     }

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use crate::error::StepError;
 use crate::step_context::StepContext;
+use hoist_engine::error::Logged;
 use hoist_engine::{Engine, EngineError, Engines, RetryPolicy, labels, models, retry};
 use hoist_plan::NetworkPlan;
 
@@ -135,7 +136,7 @@ pub(crate) fn lacks_network(error: &EngineError) -> bool {
 async fn wait_for_unused_copies(manager: &Engine, engine: &Engine, endpoints: &Endpoints) {
     let started = Instant::now();
     for network in endpoints.keys() {
-        while started.elapsed() < UNUSED_COPY && awaits_removal(manager, engine, network).await.unwrap_or(false) {
+        while started.elapsed() < UNUSED_COPY && awaits_removal(manager, engine, network).await.logged() == Some(true) {
             tokio::time::sleep(PAUSE).await;
         }
     }
@@ -143,7 +144,7 @@ async fn wait_for_unused_copies(manager: &Engine, engine: &Engine, endpoints: &E
 
 /// Whether the host is about to remove its copy of a network, or the one that a start would make.
 async fn awaits_removal(manager: &Engine, engine: &Engine, network: &str) -> Result<bool, EngineError> {
-    let found = engine.inspect_network(network).await.unwrap_or_default();
+    let found = engine.inspect_network(network).await.logged().unwrap_or_default();
     let endpoints = found.containers.unwrap_or_default();
     // A copy has an endpoint for the host's load balancer, which goes first, and knows its peers.
     if !endpoints.is_empty() || found.peers.is_some_and(|peers| !peers.is_empty()) {

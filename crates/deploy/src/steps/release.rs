@@ -9,6 +9,7 @@ use super::images;
 use crate::error::StepError;
 use crate::step_context::StepContext;
 use crate::wait::routers::{self, Router};
+use hoist_engine::error::Logged;
 use hoist_engine::observation::{ObservedTask, TaskState};
 use hoist_engine::{Engine, EngineError, ImageName, models};
 use hoist_plan::ServicePlan;
@@ -55,7 +56,7 @@ pub(super) async fn add_quick_checks(
                 .map(|engine| images::pull(context, &image, None, engine)),
         )
         .await;
-        Some(read().await.ok()?.0)
+        Some(read().await.logged()?.0)
     };
     if let Some(of_image) = context.unless_interrupted(reading).await? {
         quick_checks::add(spec, &of_image);
@@ -109,7 +110,7 @@ async fn load(context: &StepContext, planned: &ServicePlan, id: &str) -> Option<
 
 async fn used_by(context: &StepContext, task: &ObservedTask) -> Option<u64> {
     let engine = context.engine(&context.tasks.host_of(task).await?).ok()?;
-    engine.memory_of(task.container_id.as_ref()?).await.ok()
+    engine.memory_of(task.container_id.as_ref()?).await.logged()
 }
 
 /// The Engine API reports only the total memory of a host.
@@ -117,7 +118,8 @@ async fn available_at(router: &Router) -> Option<(String, u64)> {
     let text = router
         .run(vec!["cat".to_owned(), "/proc/meminfo".to_owned()])
         .await
-        .ok()?;
+        .map_err(std::io::Error::other)
+        .logged()?;
     let kilobytes: u64 = text
         .split_once("MemAvailable:")?
         .1

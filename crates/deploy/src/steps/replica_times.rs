@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use crate::event::{Timing, TimingLevel};
 use crate::step_context::StepContext;
 use crate::step_context::task_history::{Stage, TaskHistory};
+use hoist_engine::error::Logged;
 use hoist_engine::observation::ObservedTask;
 use hoist_engine::{labels, models};
 use hoist_plan::swarm::release::quick_checks;
@@ -98,7 +99,7 @@ async fn about_check(context: &StepContext, task: &ObservedTask, took: Duration)
     let check = engine
         .inspect_container(task.container_id.as_ref()?)
         .await
-        .ok()?
+        .logged()?
         .config?
         .healthcheck?;
     let interval = quick_checks::interval_of(&check).filter(|own| (LONG..took + ANSWER_LIMIT).contains(own))?;
@@ -108,7 +109,7 @@ async fn about_check(context: &StepContext, task: &ObservedTask, took: Duration)
     }
     // The advice must not shorten the time that a start may take.
     let allowed = period.as_secs() + interval.as_secs() * check.retries.unwrap_or(0).max(3).unsigned_abs();
-    let nodes = context.manager().ok()?.nodes().await.ok()?;
+    let nodes = context.manager().ok()?.nodes().await.logged()?;
     let mut involved = nodes
         .iter()
         .filter(|node| node.manager || task.node_id.as_ref() == Some(&node.id));

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use crate::step_context::StepContext;
 use crate::wait::condition::{INTERVAL, is_alive};
+use hoist_engine::error::Logged;
 use hoist_engine::observation::{ObservedContainer, TaskState};
 
 /// Runs `work`. Meanwhile, kills each of these replicas that has not stopped within `timeout`.
@@ -34,7 +35,7 @@ async fn kill_late(context: &StepContext, replicas: &[&ObservedContainer], timeo
     loop {
         tokio::time::sleep(INTERVAL).await;
         // Failed calls are repeated in the next round, and Swarm stops the replica in any case.
-        let tasks = context.tasks.since(Instant::now()).await.unwrap_or_default();
+        let tasks = context.tasks.since(Instant::now()).await.logged().unwrap_or_default();
         for task in tasks.iter() {
             if is_alive(task)
                 && task.desired_state > TaskState::Running
@@ -44,7 +45,7 @@ async fn kill_late(context: &StepContext, replicas: &[&ObservedContainer], timeo
                     .find(|found| task.container_id.as_ref() == Some(&found.id))
                 && let Ok(engine) = context.engine(&late.host)
             {
-                let _ = engine.kill_container(&late.id, "KILL").await;
+                engine.kill_container(&late.id, "KILL").await.logged();
             }
         }
     }

@@ -4,6 +4,7 @@ use futures_util::StreamExt;
 
 use crate::step_context::StepContext;
 use hoist_engine::Engine;
+use hoist_engine::error::Logged;
 use hoist_engine::logs::LogOptions;
 use hoist_engine::models::HealthcheckResult;
 use hoist_engine::observation::{ObservedContainer, ObservedTask, TaskState};
@@ -38,7 +39,7 @@ pub(crate) async fn was_unhealthy(context: &StepContext, task: &ObservedTask) ->
     let Some(Ok(engine)) = host_of(context, task).await.map(|host| context.engine(&host).cloned()) else {
         return false;
     };
-    let found = engine.inspect_container(container).await.ok();
+    let found = engine.inspect_container(container).await.logged();
     // Engines report every stopped container as unhealthy, so check its failed probes instead.
     let failing = found.and_then(|found| found.state?.health?.failing_streak);
     failing.is_some_and(|probes| probes > 0)

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bollard::query_parameters::{LeaveSwarmOptions, UpdateSwarmOptions};
 
-use crate::error::EngineError;
+use crate::error::{EngineError, Logged};
 use crate::models;
 use crate::transport::connection::Engine;
 use crate::transport::request::RequestTarget;
@@ -271,7 +271,7 @@ impl Engine {
         Some(
             self.info()
                 .await
-                .ok()?
+                .logged()?
                 .system_time?
                 .parse::<jiff::Timestamp>()
                 .ok()?

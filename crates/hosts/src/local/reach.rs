@@ -8,6 +8,7 @@ use tokio::net::TcpStream;
 
 use super::{HostError, HostRequest, LocalProvider, OnProviderProgress, network, pool_failed};
 use hoist_engine::Engine;
+use hoist_engine::error::Logged;
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(2);
 
@@ -38,7 +39,7 @@ impl LocalProvider {
 
 /// Returns what kind of engine this is, if its networks are usually not those of this machine.
 async fn remote_kind(engine: &Engine) -> Option<&'static str> {
-    let info = engine.info().await.ok()?;
+    let info = engine.info().await.logged()?;
     let own_name = hoist_base::machine::host_name().unwrap_or_default();
     if info
         .operating_system

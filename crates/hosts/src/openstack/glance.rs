@@ -17,6 +17,7 @@ pub use super::session::SignedRequest;
 use super::{Caller, CloudError, CloudInputs};
 use hoist_compose::Project;
 use hoist_compose::model::{GroupProvider, Openstack};
+use hoist_engine::error::Logged;
 
 /// The property with the id that the image had on the engine that exported it.
 const SOURCE: &str = "hoist_image_id";
@@ -187,7 +188,7 @@ impl Glance {
         let id = parse(self.session.create(&request, find).await?)?.id;
         if let Err(error) = self.upload(&id, archive()).await {
             // The failed upload is the error to report.
-            let _removed = self.session.remove(&delete(&id)).await;
+            self.session.remove(&delete(&id)).await.logged();
             return Err(error);
         }
         Ok(StoredImage { id, is_new: true })

@@ -8,6 +8,7 @@ use super::request::{CloudRequest, CloudService};
 use super::{OpenstackProvider, mark, server_settings};
 use crate::{Host, HostKey, Login, ProviderKind};
 use hoist_compose::model::{Bastion, ZONE_LABEL};
+use hoist_engine::error::Logged;
 
 const CONSOLE_LINES: usize = 15;
 
@@ -82,7 +83,7 @@ impl OpenstackProvider {
         );
         let request = CloudRequest::post(CloudService::Compute, path, body, "read the console");
         let answer = async { self.creator().await?.session.call(&request).await };
-        let answer = answer.await.unwrap_or_default();
+        let answer = answer.await.logged().unwrap_or_default();
         let lines = answer["output"].as_str().unwrap_or_default().lines().map(str::trim_end);
         lines.filter(|line| !line.is_empty()).map(str::to_owned).collect()
     }

@@ -15,7 +15,7 @@ use hoist_bootstrap::SshSession;
 use hoist_bootstrap::pki::Certificate;
 use hoist_bootstrap::prober::{Prober, STEP_LIMIT, within};
 use hoist_deploy::operator::Operator;
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_hosts::Host;
 
 const HEALTH: &str = include_str!("../../../../provision/doctor/health.sh");
@@ -88,7 +88,12 @@ pub(super) async fn run(examined: &mut Examination, mut probers: Vec<Result<Prob
     });
     let answers: BTreeMap<usize, Answer> = join_all(sent).await.into_iter().flatten().collect();
     let received = probers.into_iter().zip(&examined.hosts).map(async |(prober, host)| {
-        let arrivals = prober.ok()?.arrivals(examined.address(host)?, travel).await.ok()?;
+        let arrivals = prober
+            .ok()?
+            .arrivals(examined.address(host)?, travel)
+            .await
+            .map_err(std::io::Error::other)
+            .logged()?;
         let arrival = |[sender, port, size]: [u16; 3]| Arrival {
             sender: sender.into(),
             port,

@@ -20,7 +20,7 @@ use hoist_deploy::error::DeployError;
 use hoist_deploy::event::{Event, ResourceKind, ResourceProgress};
 use hoist_deploy::state::contents::bind_sources::BindSource;
 use hoist_deploy::steps::bind_copies::saved_copy;
-use hoist_engine::error::unless_missing;
+use hoist_engine::error::{Logged, unless_missing};
 use hoist_engine::{Engine, labels, models};
 use hoist_plan::resources::project_files;
 
@@ -92,7 +92,7 @@ impl Restoring<'_> {
         let released = engine.release_volume(name).await;
         if written.is_err() {
             // No service may start with a part of its data. If this fails, the marker remains.
-            let _marked = engine.remove_volume(name, false).await;
+            engine.remove_volume(name, false).await.logged();
         }
         written?;
         released?;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::error::DeployError;
 use crate::step_context::StepContext;
+use hoist_engine::error::Logged;
 use hoist_engine::jobs::{self, JobState};
 use hoist_engine::{Observation, labels};
 use hoist_hosts::{ResourceAction, ResourceChange};
@@ -42,7 +43,10 @@ pub(super) async fn ask(
             continue;
         }
         if !sizes.contains_key(host) {
-            sizes.insert(host, context.engine(host)?.volume_sizes().await.unwrap_or_default());
+            sizes.insert(
+                host,
+                context.engine(host)?.volume_sizes().await.logged().unwrap_or_default(),
+            );
         }
         let size = sizes[host]
             .get(name)

@@ -18,7 +18,7 @@ use crate::controller_program::Programs;
 use crate::error::DeployError;
 use hoist_bootstrap::Tunnel;
 use hoist_engine::attach::Attachment;
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::{EngineError, labels, models};
 use hoist_plan::ingress::IngressError;
 
@@ -60,7 +60,7 @@ impl Helper {
             .iter()
             .filter(|own| !own.is_running() && now - own.created > ABANDONED)
         {
-            let _gone_meanwhile = engine.remove_container(&left.id, false, true).await;
+            engine.remove_container(&left.id, false, true).await.logged();
         }
         let machine = info.architecture.unwrap_or_default();
         let unusable = |reason| DeployError::Content {
@@ -88,7 +88,7 @@ impl Helper {
         };
         let started = starting.await;
         if started.is_err() {
-            let _reported_below = engine.remove_container(&name, true, true).await;
+            engine.remove_container(&name, true, true).await.logged();
         }
         let life = AbortOnDropHandle::new(tokio::spawn(keep_alive(started?)));
         Ok(Helper {
@@ -142,7 +142,11 @@ impl Helper {
     }
 
     pub(super) async fn remove(&self) {
-        let _ends_with_its_input = self.replica.engine.remove_container(&self.name, true, true).await;
+        self.replica
+            .engine
+            .remove_container(&self.name, true, true)
+            .await
+            .logged();
     }
 }
 

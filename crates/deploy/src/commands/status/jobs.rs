@@ -6,6 +6,7 @@ use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use hoist_compose::Project;
+use hoist_engine::error::Logged;
 use hoist_engine::jobs::{self, BACKUP, Definition, JobState, Missed, time_text};
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{Engines, Observation, labels};
@@ -125,7 +126,7 @@ impl JobSummary {
                 .get(&ended?.host)?
                 .inspect_container(&ended?.id)
                 .await
-                .ok()?
+                .logged()?
                 .state?;
             let [started, ended] =
                 [state.started_at, state.finished_at].map(|time| Some(time?.parse::<Timestamp>().ok()?.as_second()));

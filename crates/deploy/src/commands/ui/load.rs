@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use crate::operator::Operator;
 use crate::pool::Pool;
 use hoist_bootstrap::SshSession;
+use hoist_engine::error::Logged;
 use hoist_hosts::Host;
 
 const SCRIPT: &str = include_str!("../../../../../provision/load.sh");
@@ -81,14 +82,21 @@ async fn ask(
     let (session, script) = match open {
         Some(open) => open,
         None => {
-            let root = pool.engines.hosts.get(&host.name)?.info().await.ok()?.docker_root_dir?;
+            let root = pool
+                .engines
+                .hosts
+                .get(&host.name)?
+                .info()
+                .await
+                .logged()?
+                .docker_root_dir?;
             let session = SshSession::connect(host, &operator.runtime, ANSWER_LIMIT / 2, &|_| ())
                 .await
-                .ok()?;
+                .logged()?;
             (session, format!("root={}\n{SCRIPT}", shlex::try_quote(&root).ok()?))
         }
     };
-    let output = session.run("measuring load and disk", &script).await.ok()?.stdout;
+    let output = session.run("measuring load and disk", &script).await.logged()?.stdout;
     let numbers: Vec<f64> = output.split_whitespace().filter_map(|word| word.parse().ok()).collect();
     let [load, processors, blocks, free, available, size] = numbers.try_into().ok()?;
     Some((

@@ -5,7 +5,7 @@ use crate::error::DeployError;
 use crate::steps::bind_copies::copied_files;
 use crate::steps::images::from_hosts;
 use crate::steps::networks;
-use hoist_engine::error::unless_missing;
+use hoist_engine::error::{Logged, unless_missing};
 use hoist_engine::observation::{ObservedContainer, ObservedService, TaskState};
 use hoist_engine::transfer::transfer;
 use hoist_engine::{Engine, EngineError, Engines, labels, models};
@@ -40,12 +40,12 @@ pub async fn stop(engine: &Engine, volume: &str) -> Result<(), EngineError> {
     for found in containers(engine, volume).await? {
         unless_missing(engine.stop_container(&found.id, None).await)?;
         if found.is_task() {
-            let _swarm_may_be_faster = engine.remove_container(&found.id, false, true).await;
+            engine.remove_container(&found.id, false, true).await.logged();
         }
     }
     let found = engine.volume(volume).await?;
     if found.is_some_and(|found| hoist_compose::model::cinder::is_device(found.options.get("device"))) {
-        let _stays_for_stopped_containers = engine.remove_volume(volume, false).await;
+        engine.remove_volume(volume, false).await.logged();
     }
     Ok(())
 }

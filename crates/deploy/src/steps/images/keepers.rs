@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 
 use crate::error::StepError;
 use crate::step_context::StepContext;
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engines, Observation};
 use hoist_plan::resources::kept_images;
@@ -47,7 +47,7 @@ pub(crate) async fn observe(engines: &Engines, observed: &mut Observation) {
             .get(host)
             .filter(|_| node.ready && observed.images.contains_key(host))?;
         let mut images = Vec::from_iter(kept_images::of_node(kept_images::all_services(observed), node));
-        let found = engine.with_timeout(ANSWER_LIMIT).images(&images).await.ok()?;
+        let found = engine.with_timeout(ANSWER_LIMIT).images(&images).await.logged()?;
         images.retain(|image| !found.contains_key(image));
         Some((host.to_owned(), images))
     };

@@ -14,6 +14,7 @@ use crate::operator::Operator;
 use crate::state::json_file;
 use hoist_compose::Project;
 use hoist_compose::model::{PullPolicy, Service};
+use hoist_engine::error::Logged;
 use hoist_engine::observation::ObservedImage;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Logins, Observation, labels};
 use hoist_plan::resources::images;
@@ -51,7 +52,7 @@ pub(crate) async fn is_local(
             return false;
         }
     }
-    !runs_by_digest(project, engines, image).await.unwrap_or(true)
+    runs_by_digest(project, engines, image).await.logged() == Some(false)
 }
 
 /// Returns whether a Swarm service of the project has this image from its registry.
@@ -86,7 +87,7 @@ async fn observe_containers(project: &Project, engines: &Engines, observed: &mut
     join_all(all.map(|(host, image, found)| async move {
         let builds = |service: &Service| service.build.is_some() && images::name(project, service) == *image;
         let has_pulled = match engines.hosts.get(host) {
-            Some(engine) => engine.has_pulled(image).await.ok().flatten(),
+            Some(engine) => engine.has_pulled(image).await.logged().flatten(),
             None => None,
         };
         if !has_pulled.unwrap_or(!project.services.values().any(builds)) {

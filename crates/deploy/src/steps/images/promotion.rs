@@ -7,6 +7,7 @@ use futures_util::future::{join_all, try_join_all};
 use crate::builders::platform_of;
 use crate::error::{DeployError, StepError};
 use crate::step_context::StepContext;
+use hoist_engine::error::Logged;
 use hoist_engine::{Engine, Engines, ImageName};
 use hoist_plan::resources::{images, own_names};
 
@@ -26,8 +27,8 @@ pub(crate) struct PromotedImage {
 /// Returns [`PromotedImage::sources`] among the hosts that answer.
 pub(crate) async fn sources(engines: &Engines, exact: &ImageName) -> BTreeMap<String, (Engine, String)> {
     let found = engines.hosts.values().map(async |host| {
-        let id = host.image(exact.as_str()).await.ok()??.id;
-        Some((platform_of(host).await.ok()?, (host.clone(), id)))
+        let id = host.image(exact.as_str()).await.logged()??.id;
+        Some((platform_of(host).await.logged()?, (host.clone(), id)))
     });
     join_all(found).await.into_iter().flatten().collect()
 }
@@ -51,7 +52,7 @@ impl Promotion {
             .engines
             .hosts
             .values()
-            .map(async |host| Some((platform_of(host).await.ok()?, host)));
+            .map(async |host| Some((platform_of(host).await.logged()?, host)));
         let hosts = Vec::from_iter(join_all(asked).await.into_iter().flatten());
         let mut all = self.as_at_source();
         for (name, own) in self.0.iter().filter(|(_, own)| !own.sources.is_empty()) {

@@ -16,7 +16,7 @@ use tokio::io::AsyncWriteExt;
 use super::{Checksum, CloudError, SignedRequest};
 use crate::openstack::request::message;
 use crate::openstack::session::http_client;
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 
 pub(super) const DOWNLOAD: &str = "download the image";
 pub(super) const UPLOAD: &str = "upload the image";
@@ -105,7 +105,7 @@ async fn send(request: RequestBuilder, action: &'static str) -> Result<Response,
     Err(CloudError::Refused {
         action: action.to_owned(),
         status: response.status().as_u16(),
-        message: message(&response.bytes().await.unwrap_or_default()),
+        message: message(&response.bytes().await.logged().unwrap_or_default()),
     })
 }
 
