@@ -53,6 +53,8 @@ pub struct ProjectFiles {
     pub warnings: Vec<String>,
     /// Warnings about values of the environment files.
     pub unset_variables: Vec<Diagnostic>,
+    /// The variables of encrypted files and of those of `--env` that the shell overrides, each with its file.
+    pub overridden: BTreeMap<String, PathBuf>,
     /// What `--env` has added.
     pub overlay: Option<Overlay>,
     pub originals: environments::Originals,
@@ -129,6 +131,7 @@ struct Search<'s> {
     variables: BTreeMap<String, String>,
     warnings: Vec<String>,
     unset_variables: Vec<Diagnostic>,
+    overridden: BTreeMap<String, PathBuf>,
 }
 
 impl<'s> Search<'s> {
@@ -143,6 +146,7 @@ impl<'s> Search<'s> {
             variables: BTreeMap::new(),
             warnings: Vec::new(),
             unset_variables: Vec::new(),
+            overridden: BTreeMap::new(),
         };
         search.settings_from_env_file();
         search
@@ -183,6 +187,7 @@ impl<'s> Search<'s> {
             variables: self.variables,
             warnings: self.warnings,
             unset_variables: self.unset_variables,
+            overridden: self.overridden,
         })
     }
 
@@ -218,6 +223,7 @@ impl<'s> Search<'s> {
         }
         self.env_files.clear();
         self.unset_variables.clear();
+        self.overridden.clear();
     }
 
     /// Adds the variables of the environment files that are known so far. Existing variables take
@@ -264,6 +270,19 @@ impl<'s> Search<'s> {
                 if self.unset_variables.iter().all(|known| known.message != found.message) {
                     self.unset_variables.push(found);
                 }
+            }
+        }
+        let encrypted = base.iter().flat_map(|(file, _)| {
+            let names = reader.names_in(&self.here().join(file));
+            names.into_iter().map(move |name| (name, file))
+        });
+        let of_environment = own.iter().flat_map(|(file, text)| {
+            let names = dotenv::overrides("", text, &outside).into_keys();
+            names.map(move |name| (name, file))
+        });
+        for (name, file) in Vec::from_iter(encrypted.chain(of_environment)) {
+            if (self.settings.environment.variables.get(&name)).is_some_and(|value| Some(value) != read.get(&name)) {
+                self.overridden.insert(name, file.clone());
             }
         }
         for (name, value) in read {

@@ -15,6 +15,10 @@ use hoist_base::sops;
 use hoist_compose::model::FileSource;
 use hoist_compose::{Project, limits};
 
+/// Exit codes of `sops` (*getsops/sops*: `cmd/sops/codes`).
+const NO_KEY: i32 = 128;
+const WRONG_CHECKSUM: i32 = 51;
+
 /// Reads a file. A pipe has its content only once, so that is kept.
 pub(crate) fn read_bytes(path: &Path) -> std::io::Result<Vec<u8>> {
     static PIPES: Mutex<BTreeMap<PathBuf, Vec<u8>>> = Mutex::new(BTreeMap::new());
@@ -63,7 +67,13 @@ fn decrypt(
         message: format!("cannot decrypt {}: `sops` {failure}", path.display()),
         hint: match failure {
             program::Failure::Start(_) => "install SOPS, and put `sops` in a folder of `PATH`",
-            _ => "give `sops` a key of the file, such as with `SOPS_AGE_KEY_FILE`",
+            program::Failure::Status(status) if status.code() == Some(NO_KEY) => {
+                "give `sops` a key of the file, such as with `SOPS_AGE_KEY_FILE`"
+            }
+            program::Failure::Status(status) if status.code() == Some(WRONG_CHECKSUM) => {
+                "the file was changed without `sops`; undo that, or check the change and save it with `sops --ignore-mac FILE`"
+            }
+            _ => "see the message of `sops` above",
         },
     })
 }

@@ -309,6 +309,9 @@ fn load_all(
     if needs != Needs::Place {
         loaded.project.environment.known = texts.environments();
     }
+    if matches!(needs, Needs::Nothing | Needs::Builds | Needs::Everything) {
+        texts.warn_of_other_values(&loaded.project);
+    }
     if needs == Needs::Nothing {
         loaded.project.encrypted.assumed = Some([].into());
     } else if needs >= Needs::Builds && loaded.refused.is_empty() {

@@ -64,6 +64,73 @@ fn encrypted_file_needs_sops_only_for_its_values() {
     without_sops(&["down"]).fails(9, &["every command needs it"]);
 }
 
+/// Returns a project whose `sops` runs a script, with an encrypted `.env`.
+fn with_sops(script: &str) -> Project {
+    let mut own = project("services: {web: {image: a, environment: [KEY, MODE]}}");
+    own.write(
+        ".env",
+        "KEY=ENC[AES256_GCM,data:1]\nMODE=live\nsops_mac=ENC[AES256_GCM,data:2]\n",
+    );
+    own.write("sops", &format!("#!/bin/sh\n{script}"));
+    run(Command::new("chmod").arg("+x").arg(own.path("sops"))).succeeds();
+    own.set("PATH", &own.folder().display().to_string());
+    own
+}
+
+#[test]
+fn hint_follows_the_exit_code_of_sops() {
+    for (code, words) in [
+        (128, "a key of the file"),
+        (51, "changed without `sops`"),
+        (4, "message of `sops`"),
+    ] {
+        with_sops(&format!("exit {code}"))
+            .run(&["up", "--wait"])
+            .fails(9, &[words]);
+    }
+}
+
+#[test]
+fn value_that_is_not_the_one_of_the_file_is_named() {
+    let warnings = |value: &str, shell: &[(&str, &str)]| {
+        let own = with_sops(&format!("echo MODE=live; printf 'KEY=%s\\n' \"$VALUE\""));
+        own.write(".env.staging", "MODE=stage");
+        let shown = own
+            .run_with(
+                &[&[("VALUE", value)], shell].concat(),
+                &["--env", "staging", "up", "--wait"],
+            )
+            .output();
+        assert!(!shown.contains("marlin"), "{shown}");
+        String::from_iter(shown.lines().filter(|line| line.starts_with("warning")))
+    };
+    for value in ["marlin #two", "marlin$$word", r"marlin\nline", "marlin "] {
+        assert!(
+            warnings(value, &[]).contains("`KEY` in .env gets another value"),
+            "{value}"
+        );
+    }
+    for value in ["marlin#two", "'marlin$word'", r#""marlin\n""#] {
+        assert_eq!(warnings(value, &[("MODE", "stage")]), "");
+    }
+    let found = warnings("marlin", &[("KEY", "stale"), ("MODE", "live")]);
+    assert!(found.contains("`KEY` of your shell overrides that of .env"), "{found}");
+    assert!(
+        found.contains("`MODE` of your shell overrides that of .env.staging"),
+        "{found}"
+    );
+}
+
+#[test]
+fn up_exits_like_compose_until_its_files_are_loaded() {
+    let file =
+        "x-hosts: {lab: {local: {}}}\nservices: {web: {image: a, secrets: [db]}}\nsecrets: {db: {x-command: 'false'}}";
+    project(file)
+        .run_with(&[("HOIST_WAIT", "false")], &["up"])
+        .fails(1, &["`false` has failed"]);
+    project(file).run(&["up", "--wait"]).fails(9, &["`false` has failed"]);
+}
+
 #[test]
 fn pipes_are_read_once() {
     let own = project("services: {a: {image: $IMAGE, env_file: [.env, pipe]}, b: {image: b, env_file: ./pipe}}");

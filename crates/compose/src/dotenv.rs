@@ -10,6 +10,7 @@
 //!   without a line break.
 //! - A new variable may follow a closing quote on the same line.
 
+mod literal;
 mod raw;
 
 use std::sync::Arc;
@@ -19,6 +20,8 @@ use indexmap::IndexMap;
 use super::interpolate;
 use super::source::{Diagnostic, Place, Severity, Source};
 
+#[doc(hidden)]
+pub use literal::{is_literal, literal};
 pub use raw::parse_raw;
 
 /// Variables in file order.
@@ -42,7 +45,8 @@ pub fn parse(name: &str, text: &str, lookup: &Lookup<'_>, variables: &mut Variab
 }
 
 /// Does the same as [`parse`], and returns a warning for each unset variable in a value. As in
-/// docker compose, it names that variable and nothing else of the value.
+/// docker compose, it names that variable and nothing else of the value. It also warns of lines that end
+/// with a lone carriage return.
 ///
 /// # Errors
 ///
@@ -63,7 +67,30 @@ pub fn parse_with_warnings(
         lookup,
     };
     while reader.statement()? {}
-    Ok(reader.warnings.into_values().collect())
+    Ok(reader.warnings.into_values().chain(lone_return(name, text)).collect())
+}
+
+/// Returns a warning if a line seems to end with a carriage return alone. For docker compose, that ends no line.
+pub(crate) fn lone_return(name: &str, text: &str) -> Option<Diagnostic> {
+    let starts_variable = |rest: &str| {
+        let rest = rest.strip_prefix("export ").unwrap_or(rest);
+        let after = rest.trim_start_matches(is_name_character);
+        after.len() < rest.len() && after.starts_with('=')
+    };
+    let find = |text: &str| {
+        text.match_indices('\r')
+            .find(|(at, _)| starts_variable(&text[at + 1..]))
+            .map(|(at, _)| at)
+    };
+    find(text)?;
+    let source = Arc::new(Source::new(name, text));
+    let (start, length) = (find(&source.text)?, 1);
+    let message = "a carriage return alone ends no line, so the variables after it are not read";
+    let found = Diagnostic {
+        severity: Severity::Warning,
+        ..Diagnostic::error(message, Some(Place { source, start, length }.masked()))
+    };
+    Some(found.hint("save the file with line feeds (LF or CRLF)"))
 }
 
 /// Returns the variables that a file sets over another one. With them in its lookup, `URL=https://$HOST` of the

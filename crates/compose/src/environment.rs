@@ -248,8 +248,9 @@ impl EnvironmentSources<'_> {
             return;
         }
         let mut found = known.clone();
-        let parsed = match raw {
-            true => dotenv::parse_raw(name, text, lookup, &mut found).map(|()| Vec::new()),
+        let parsed = match raw && !dotenv::is_literal(text) {
+            true => dotenv::parse_raw(name, text, lookup, &mut found)
+                .map(|()| Vec::from_iter(dotenv::lone_return(name, text))),
             false => dotenv::parse_with_warnings(name, text, lookup, &mut found),
         };
         match parsed {

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
+use serde_json::Value;
+
 use super::{decrypt, read_bytes};
 use crate::cli::error::CliError;
 use crate::cli::settings::Environment;
@@ -20,6 +22,8 @@ pub(crate) struct EnvFiles {
     environment: Option<Environment>,
     /// The encrypted files that were read, each with its encrypted variables.
     seen: RefCell<BTreeMap<PathBuf, Variables>>,
+    /// The variables that Compose's syntax reads otherwise than `sops exec-env`, with the values of the latter.
+    ambiguous: RefCell<BTreeMap<(PathBuf, String), String>>,
     failure: RefCell<Option<CliError>>,
 }
 
@@ -42,8 +46,12 @@ impl EnvFiles {
             None => sealed(&encrypted, format).into_bytes(),
             Some(_) if self.failure.borrow().is_some() => return Err(io::ErrorKind::InvalidData.into()),
             Some(environment) => {
-                let formats = [format, if format == "binary" { format } else { "dotenv" }];
-                decrypt(path, content, formats, environment).map_err(|error| {
+                // The dotenv output of `sops` has no quotes.
+                let text = match format {
+                    "binary" | "dotenv" => decrypt(path, content, [format; 2], environment),
+                    _ => decrypt(path, content, [format, "json"], environment).and_then(|json| of_json(path, &json)),
+                };
+                text.map_err(|error| {
                     self.failure.replace(Some(error));
                     io::ErrorKind::InvalidData
                 })?
@@ -58,6 +66,11 @@ impl EnvFiles {
         );
         if dotenv::parse("", &hidden, &|_| None, &mut found).is_err() {
             let _reported_by_the_loader = dotenv::parse_raw("", &hidden, &|_| None, &mut found);
+        }
+        if format == "dotenv" && self.environment.is_some() {
+            let all = hidden.lines().filter_map(ambiguous);
+            let all = all.map(|(name, value)| ((path.to_owned(), name.to_owned()), value));
+            self.ambiguous.borrow_mut().extend(all);
         }
         self.seen.borrow_mut().insert(path.to_owned(), found);
         Ok(text)
@@ -83,7 +96,7 @@ impl EnvFiles {
         }
     }
 
-    pub const KEEP_PLAIN: &str = "leave such variables out of the encryption, with `sops --input-type dotenv --output-type dotenv --unencrypted-regex`";
+    pub const KEEP_PLAIN: &str = "leave such variables out of the encryption, with `sops --input-type dotenv --output-type dotenv --mac-only-encrypted --unencrypted-regex`";
 
     /// Returns what the encrypted files have given to a project that was loaded with these variables.
     pub fn in_project(&self, project: &Project, variables: &BTreeMap<String, String>) -> Encrypted {
@@ -114,6 +127,38 @@ impl EnvFiles {
         found
     }
 
+    /// Returns the names of the encrypted variables of a file that was read.
+    pub fn names_in(&self, path: &Path) -> Vec<String> {
+        Vec::from_iter(
+            self.seen
+                .borrow()
+                .get(path)
+                .into_iter()
+                .flat_map(|all| all.keys().cloned()),
+        )
+    }
+
+    /// Returns the variables that a service takes from the shell, although its encrypted file has another value.
+    pub fn overridden(&self, project: &Project) -> BTreeMap<String, PathBuf> {
+        let mut found = BTreeMap::new();
+        for (path, all) in self.seen.borrow().iter() {
+            for (name, value) in all {
+                let of_shell = self.environment.as_ref().and_then(|own| own.variables.get(name));
+                if of_shell.is_some_and(|own| own != value && is_given(project, name, own)) {
+                    found.insert(name.clone(), path.clone());
+                }
+            }
+        }
+        found
+    }
+
+    /// Returns the files and variables whose value is not the one that `sops exec-env` gives.
+    pub fn misread(&self, project: &Project) -> Vec<(PathBuf, String)> {
+        let all = self.ambiguous.borrow();
+        let misread = all.iter().filter(|((_, name), value)| !is_given(project, name, value));
+        misread.map(|(place, _)| place.clone()).collect()
+    }
+
     /// Returns the decrypted values, before and after their interpolation.
     pub fn values(&self, variables: &BTreeMap<String, String>) -> BTreeSet<String> {
         let seen = self.seen.borrow();
@@ -131,12 +176,52 @@ impl EnvFiles {
                 .place
                 .as_ref()
                 .and_then(|place| Path::new(&place.source.name).file_name());
-            if seen.keys().any(|path| path.file_name() == name) {
+            if warning.message.contains('`') && seen.keys().any(|path| path.file_name() == name) {
                 "this value names a variable that is not set: defaulting to a blank string"
                     .clone_into(&mut warning.message);
             }
         }
     }
+}
+
+fn is_given(project: &Project, name: &str, value: &str) -> bool {
+    let mut all = project
+        .services
+        .values()
+        .filter_map(|own| own.environment.get(name)?.as_deref());
+    all.any(|own| own == value)
+}
+
+/// Returns the name and the value that `sops exec-env` takes from a line, if Compose's syntax gives another one.
+/// Quotes around the whole value show that this syntax is meant.
+fn ambiguous(line: &str) -> Option<(&str, String)> {
+    let (name, written) = line.split_once('=').filter(|_| !line.starts_with('#'))?;
+    let is_in = |quote| written.len() > 1 && written.starts_with(quote) && written.ends_with(quote);
+    let (value, mut read) = (written.replace("\\n", "\n"), Variables::new());
+    let is_same = dotenv::parse("", line, &|_| None, &mut read).is_ok() && read.values().eq([&value]);
+    (!is_same && !is_in('"') && !is_in('\'')).then_some((name, value))
+}
+
+/// Converts a decrypted document to an environment file.
+fn of_json(path: &Path, json: &[u8]) -> Result<Vec<u8>, CliError> {
+    let refuse = |what: String| CliError::Secret {
+        message: format!("{} is no environment file: {what}", path.display()),
+        hint: "write each variable at the top level, as `NAME: VALUE`",
+    };
+    let Ok(Value::Object(document)) = serde_json::from_slice(json) else {
+        return Err(refuse("it is no mapping".to_owned()));
+    };
+    let mut all = Vec::new();
+    for (name, value) in &document {
+        all.push(match value {
+            Value::Array(_) | Value::Object(_) => return Err(refuse(format!("`{name}` has a list or a mapping"))),
+            Value::String(text) => (name.as_str(), text.clone()),
+            Value::Null => (name.as_str(), String::new()),
+            other => (name.as_str(), other.to_string()),
+        });
+    }
+    let text = dotenv::literal(all).map_err(|name| refuse(format!("`{name}` is no name of a variable")))?;
+    Ok(text.into_bytes())
 }
 
 fn sealed(text: &str, format: &str) -> String {

@@ -84,11 +84,10 @@ impl ProjectTexts {
         self.reader.check()?;
         let mut loaded = loaded.map_err(|errors| self.explain(errors))?;
         let mut encrypted = self.reader.in_project(&loaded.project, self.variables());
-        encrypted
-            .values
-            .retain(|value| self.is_private(value) && !loaded.project.name.starts_with(value));
-        self.output
-            .hide(encrypted.values.iter().filter(|_| encrypted.sealed_files.is_empty()));
+        encrypted.values.retain(|value| !self.is_environment(value));
+        let is_private = |value: &&String| self.is_private(value) && !loaded.project.name.starts_with(*value);
+        let decrypted = encrypted.values.iter().filter(|_| encrypted.sealed_files.is_empty());
+        self.output.hide(decrypted.filter(is_private));
         loaded.project.encrypted = encrypted;
         self.reader.redact(&mut loaded.warnings);
         self.add_hints(&mut loaded.refused);
@@ -136,11 +135,40 @@ impl ProjectTexts {
         self.found.originals.environments()
     }
 
-    /// Hiding a word of the files themselves, such as `postgres`, would only garble messages.
+    /// Warns of variables whose values are not those that their files seem to give.
+    pub(super) fn warn_of_other_values(&self, project: &Project) {
+        let shown = |path: &Path| {
+            path.strip_prefix(&project.directory)
+                .unwrap_or(path)
+                .display()
+                .to_string()
+        };
+        let mut overridden = self.reader.overridden(project);
+        overridden.extend(self.found.overridden.clone());
+        for (name, file) in overridden {
+            let message = format!("the variable `{name}` of your shell overrides that of {}", shown(&file));
+            let hint = format!("run `unset {name}` to deploy the value of the file");
+            self.output.warning(&message, Some(&hint));
+        }
+        for (file, name) in self.reader.misread(project) {
+            let message = format!(
+                "`{name}` in {} gets another value than from `sops exec-env`: Compose's syntax applies to it",
+                shown(&file)
+            );
+            let hint = "put it in single quotes to keep ` #` and `$`, or in double quotes to replace `$NAME` and `\\n`";
+            self.output.warning(&message, Some(hint));
+        }
+    }
+
+    fn is_environment(&self, value: &str) -> bool {
+        self.found.overlay.as_ref().is_some_and(|own| own.name == value)
+    }
+
+    /// Hiding a word of the files themselves, such as `postgres`, would only garble messages. Comparisons hide
+    /// whole attributes, and so hide such a word too.
     pub(super) fn is_private(&self, value: &str) -> bool {
-        let is_environment = self.found.overlay.as_ref().is_some_and(|own| own.name == value);
         value.len() < SecretValues::SHORTEST
-            || !is_environment && self.texts.iter().all(|(_, text)| !text.contains(value))
+            || !self.is_environment(value) && self.texts.iter().all(|(_, text)| !text.contains(value))
     }
 
     /// Returns whether an error is about a value that is not decrypted.

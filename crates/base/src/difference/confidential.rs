@@ -91,8 +91,12 @@ impl SecretValues {
         // A value with special characters is shown as JSON.
         let json = |own: &String| Value::from(own.as_str()).to_string();
         let is_variable = attribute.starts_with("environment.") || attribute.starts_with("build.args.");
+        // The user of a database is often called like its image or its project.
+        let repository = text.rsplit('/').next().and_then(|name| name.split([':', '@']).next());
+        let is_name = |own: &&String| attribute == "image" && repository.is_some_and(|name| name.contains(*own));
         self.parts
             .iter()
+            .filter(|own| !is_name(own))
             .any(|own| text.contains(own) || text.contains(json(own).trim_matches('"')))
             || is_variable && self.variables.iter().any(|own| own == text || json(own) == text)
     }
@@ -166,6 +170,13 @@ fn has_password_in_url(text: &str) -> bool {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn value_like_the_name_of_an_image_leaves_that_visible() {
+        let values = SecretValues::default().with_variables(&["postgres".to_owned(), "private.example".to_owned()]);
+        assert!(!values.are_in("image", "postgres:17") && values.are_in("image", "private.example/postgres:17"));
+        assert!(values.are_in("environment.URL", "pg://me:postgres@db"));
+    }
 
     #[test]
     fn values_that_may_be_secret_are_recognised() {

@@ -128,3 +128,28 @@ proptest::proptest! {
         proptest::prop_assert_eq!(one(&format!("A='{value}'")), value);
     }
 }
+
+#[test]
+fn literal_values_stay_as_they_are() {
+    for value in [
+        "one #two",
+        "pa$$word ${HOME}",
+        "first\nsecond\r\n",
+        r#"\"'\n\\$\0101\"#,
+        " ",
+        "",
+    ] {
+        assert_eq!(one(&literal([("KEY", value.to_owned())]).unwrap()), value);
+    }
+    assert_eq!(literal([("A=1\nB", String::new())]), Err("A=1\nB"));
+}
+
+#[test]
+fn lone_carriage_return_gets_a_warning_without_values() {
+    let warnings = |text| parse_with_warnings(".env", text, &lookup, &mut Variables::new()).unwrap();
+    for text in ["A=marlin\rB=2\r", "# note\rexport B=marlin"] {
+        let found = warnings(text);
+        assert!(found.len() == 1 && !found[0].place.as_ref().unwrap().source.text.contains("marlin"));
+    }
+    assert!(warnings("A=1\r\nB='x\ry'\r\n").is_empty());
+}
