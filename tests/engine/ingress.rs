@@ -166,3 +166,83 @@ fn stopping_router_stays_only_while_it_has_a_connection() {
     docker(&["exec", "--detach", busy, "touch", "/tmp/finish"]);
     assert_eq!(exit_code(busy), "0");
 }
+
+/// The replica closes a connection in place of an answer, after 2 s of idleness or for `/drop`.
+const EXCHANGE: &str = r#"
+use IO::Socket::INET;
+my $replica = IO::Socket::INET->new(LocalAddr => '127.0.0.1:8000', Listen => 9);
+unless (fork) {
+    while (my $router = $replica->accept) {
+        next if fork;
+        my $last;
+        while (sysread $router, my $request, 9999) {
+            last if $request =~ m{/drop} || $last && time - $last > 2;
+            syswrite $router, "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n";
+            $last = time;
+        }
+        exit;
+    }
+}
+sleep 2;
+my $client = IO::Socket::INET->new('127.0.0.1:80');
+syswrite $client, "PROXY TCP4 192.0.2.1 192.0.2.2 1000 80\r\n";
+for ([0, '/'], [4, '/'], [0, '/drop']) {
+    sleep $_->[0];
+    syswrite $client, "POST $_->[1] HTTP/1.1\r\nHost: a\r\nContent-Length: 0\r\n\r\n";
+    sysread $client, my $answer, 9999;
+    print substr($answer, 9, 3), ',';
+}
+"#;
+
+#[test]
+fn router_counts_dropped_requests_and_the_fuller_disk() {
+    let (name, cleanup) = ("hoist-engine-test-counting-router", Cleanup::default());
+    cleanup.container(name);
+    let mut web = claims().remove(0);
+    web.routes.remove(0);
+    let configs = system(&[web], 1).unwrap().unwrap().configs;
+    let config = &configs
+        .iter()
+        .find(|own| own.content.contains("stats socket"))
+        .unwrap()
+        .content;
+    let config = config.replace(
+        "server-template replica 1-128 tasks.shop_web:",
+        "server replica 127.0.0.1:",
+    );
+    // With blocks of 1 MiB, /etc/hosts is on a nearly full disk.
+    let start = r#"printf '%s\n' "$2" >/tmp/config
+        echo 'for path; do case $path in /) echo disk 9000 8000 8000 1048576 2;; /etc/hosts) echo disk 500 20 20 1048576 2;; esac; done' >/tmp/stat
+        chmod +x /tmp/stat; PATH=/tmp:$PATH exec bash -c "$0" router "$1" /tmp/config"#;
+    let scripts = [
+        include_str!("../../provision/ingress/run.sh"),
+        include_str!("../../provision/ingress/count.awk"),
+    ];
+    let options = [
+        "run",
+        "--detach",
+        "--network=none",
+        "--env=LISTENERS=127.0.0.1",
+        "--name",
+        name,
+    ];
+    docker(&[&options[..], &[&image(), "bash", "-c", start], &scripts, &[&config]].concat());
+    wait_inside(name, "grep -qx mawk /proc/*/comm");
+    assert_eq!(docker(&["exec", name, "perl", "-e", EXCHANGE]), "200,200,,");
+
+    docker(&["kill", "--signal=USR1", name]);
+    assert_eq!(exit_code(name), "0");
+    let log = hoist_test_support::run(&mut docker_command(&["logs", name])).output();
+    let lines = log.lines().filter_map(|line| line.strip_prefix("traffic-1 "));
+    let (mut counts, mut disk) = ([0; 3], None);
+    for (key, list) in lines
+        .flat_map(|line| line.split(' '))
+        .filter_map(|word| word.split_once(':'))
+    {
+        match key {
+            "host" => disk = list.splitn(5, ',').last(),
+            _ => (counts.iter_mut().zip(list.split(','))).for_each(|(sum, own)| *sum += own.parse::<u64>().unwrap()),
+        }
+    }
+    assert_eq!((counts, disk), ([3, 0, 1], Some("500,480")), "{log}");
+}
