@@ -9,6 +9,8 @@
 #   remove   removes everything but the packages
 settings=/etc/hoist/keepalived.conf
 checker=/etc/hoist/address-check
+# SELinux lets keepalived run only the scripts of this folder unconfined. Its package has the folder there.
+free_checker=/usr/libexec/keepalived/hoist-address-check
 guard=/etc/hoist/address.nft
 name=hoist-address
 service=/etc/systemd/system/$name.service
@@ -80,9 +82,11 @@ table ip $name-guard {
     iifname \"$interface\" ip daddr $address fib daddr type != local ct state new,invalid drop
   }
 }"
+    if [ -d "${free_checker%/*}" ] && [ -w "${free_checker%/*}" ]; then checker=$free_checker; fi
     write "$checker" 0700 "${check:?}"
+    if command -v restorecon >/dev/null; then restorecon "$checker"; fi
     # With `nopreempt`, a host that returns leaves the address where it is, and breaks no connection.
-    # The only host is its own peer, because keepalived would use multicast without one.
+    # Without a peer, keepalived would use multicast. With itself as one, it would warn every second.
     write "$settings" 0600 "# Written by Hoist.
 global_defs {
   script_user root
@@ -110,7 +114,7 @@ vrrp_instance hoist {
   }
   unicast_src_ip ${own:?}
   unicast_peer {
-$(for peer in ${peers:-$own}; do echo "    $peer # peer"; done)
+$(for peer in ${peers:-127.0.0.1}; do echo "    $peer # peer"; done)
   }
   virtual_ipaddress {
     $address/32 dev $interface
@@ -126,7 +130,7 @@ $(for peer in ${peers:-$own}; do echo "    $peer # peer"; done)
   state)
     if systemctl --quiet is-active "$name"; then
       echo runs=yes
-      if "$checker"; then echo serves=yes; fi
+      if "$(sed -n 's/^  script //p' "$settings")"; then echo serves=yes; fi
     fi
     if holds; then echo holds=yes; fi
     ;;
@@ -158,6 +162,6 @@ $(for peer in ${peers:-$own}; do echo "    $peer # peer"; done)
     stop
     end_relay
     remove_table "$name-guard"
-    rm -f "$service" "$settings" "$checker" "$guard"
+    rm -f "$service" "$settings" "$checker" "$free_checker" "$guard"
     ;;
 esac

@@ -122,7 +122,8 @@ pub(super) fn firewall_note(settings: &BootstrapSettings, survey: &HostSurvey) -
     };
     Some(format!(
         "its firewall ({firewall}) has no rule for 2377/tcp; if hosts cannot join the cluster, open {api}2377/tcp, \
-         7946/tcp, 7946/udp and 4789/udp, and ESP for encrypted networks"
+         7946/tcp, 7946/udp and 4789/udp, ESP for encrypted networks, and VRRP (IP protocol 112) for a virtual \
+         address"
     ))
 }
 

@@ -33,6 +33,7 @@ fn virtual_address_outlives_each_host() {
             ("killed", another_host_takes_it_from_a_killed_one),
             ("cut", one_holder_is_left_after_a_partition),
             ("replace", replacement_and_removal_lose_no_request),
+            ("alone", only_host_is_quiet_and_uses_the_folder_for_selinux),
             ("false", false_removes_it),
         ],
     );
@@ -226,6 +227,25 @@ fn replacement_and_removal_lose_no_request(project: &Project) {
     planned(project, &["hosts", "rm", &holder(project).name]);
     edit(project, "count: 3", "count: 2");
     assert!(project.run(&["up"]).succeeds().output().contains("nothing to change"));
+}
+
+fn only_host_is_quiet_and_uses_the_folder_for_selinux(project: &Project) {
+    let in_host = |script: &str| hoist_test_support::inside(&project.hosts()[0].id, script);
+    for host in project.hosts() {
+        hoist_test_support::inside(
+            &host.id,
+            "mkdir -p /usr/libexec/keepalived; rm /etc/hoist/address-check",
+        );
+    }
+    let text = std::fs::read_to_string(project.path("compose.yaml")).unwrap();
+    project.compose(&text.replace("count: 3", "count: 1").replace("count: 2", "count: 1"));
+    project.hoist(&["up"]);
+    holders(project, 1);
+    assert!(in_host("cat /etc/hoist/keepalived.conf").contains("script /usr/libexec/keepalived/"));
+    let log = in_host("sleep 5; journalctl --unit hoist-address --since -4s");
+    assert!(!log.contains("our IP address"), "{log}");
+    holders(project, 1);
+    project.hoist(&["status"]);
 }
 
 fn false_removes_it(project: &Project) {
