@@ -14,6 +14,9 @@ const WRONG_NAME_DELAY: i64 = 30 * MINUTE;
 const MANY_FAILURES: u32 = 48;
 /// This many failures without a validation take about ten minutes.
 const PASSING_FAILURES: u32 = 8;
+/// An order is given up after this many failures, which take about three hours at first and eight later. ZeroSSL
+/// leaves some orders `processing` for days.
+const FAILURES_OF_AN_ORDER: u32 = 16;
 const LONGEST_PAUSE: i64 = 6 * HOUR;
 const LONGEST_ERROR: usize = 1000;
 
@@ -95,6 +98,9 @@ pub(crate) fn after_failure(
         .map_or(longest, |expires| (expires - now) / 8);
     attempts.next = now + (first << attempts.failures.min(16)).min(longest).min(left).max(first);
     attempts.failures = attempts.failures.saturating_add(1);
+    if attempts.failures.is_multiple_of(FAILURES_OF_AN_ORDER) {
+        attempts.order = None;
+    }
 }
 
 #[cfg(test)]
@@ -159,6 +165,21 @@ mod tests {
         assert_eq!(turns("a.org", OrderError::Validation("no".into())), [1, 3, 5, 7, 9, 11]);
         assert_eq!(turns("a.org", OrderError::Unavailable("slow".into())), [9, 11]);
         assert!(turns("*.a.org", OrderError::Validation("no".into())).is_empty());
+    }
+
+    #[test]
+    fn order_that_stays_in_processing_is_given_up_after_hours() {
+        let mut attempts = Attempts {
+            order: Some("stuck".to_owned()),
+            ..Attempts::default()
+        };
+        let mut now = 0;
+        while attempts.order.is_some() && now < 24 * HOUR {
+            now = attempts.next;
+            let error = OrderError::Unavailable("timed out".into());
+            after_failure(&mut attempts, &error, &sight("right", false), None, now);
+        }
+        assert!((2 * HOUR..6 * HOUR).contains(&now), "{now}");
     }
 
     #[test]

@@ -65,6 +65,10 @@ impl Primary {
                 _ => "does not sign its answer with the key".to_owned(),
             },
             (_, ResponseCode::NotAuth | ResponseCode::NotZone) => format!("has no zone `{zone}`"),
+            // PowerDNS answers a wrong secret so.
+            (_, ResponseCode::Refused) if answer.signature().is_none() => {
+                format!("has another secret for the key, or does not let it {action} in zone `{zone}`")
+            }
             (_, ResponseCode::Refused) => format!("does not let this key {action} in zone `{zone}`"),
             (_, code) => format!("fails to {action} in zone `{zone}`: {code}"),
         };
