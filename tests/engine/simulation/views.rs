@@ -9,6 +9,7 @@
 //! | `delay SERVICE SECONDS` | whether the last update has waited that long between replicas |
 //! | `gap SERVICE SECONDS` | whether each container has started that long after its predecessor's end |
 //! | `grace SERVICE SECONDS` | whether each container has ended that long after its successor's creation |
+//! | `wait SERVICE SECONDS` | whether the last update has started a container that long after its creation, within 20 s |
 //! | `events SERVICE` | the events of the containers of a service |
 //! | `container NAME`, `log NAME`, `events-of NAME` | the state, the log and the events of a container |
 //! | `places SERVICE` | how tasks and running containers are spread over hosts |
@@ -54,6 +55,11 @@ fn view(cluster: &mut dyn Cluster, host: usize, scenario: &str, view: &str, argu
             .map(|tasks| tasks[0]["Slot"].clone())
             .collect(),
         "order" => reader.order(&name),
+        "wait" => {
+            let waits = |(created, started): (Timestamp, Timestamp)| started.duration_since(created);
+            let waited = reader.replacements(&name).into_iter().map(waits).max();
+            json!(waited.map(|time| (least..least + SignedDuration::from_secs(20)).contains(&time)))
+        }
         "pace" => {
             let spans = reader.replacements(&name);
             let at_once = |at: &Timestamp| spans.iter().filter(|(from, to)| (from..to).contains(&at)).count();

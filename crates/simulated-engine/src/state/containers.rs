@@ -57,7 +57,7 @@ pub(super) struct SimulatedContainer {
     pub attributes: Arc<Value>,
     log: Vec<(Timestamp, String)>,
     /// Whether it has received its stop signal and still runs.
-    is_stopping: bool,
+    pub is_stopping: bool,
     /// How often it has started.
     starts: u64,
     created: Timestamp,

@@ -10,6 +10,7 @@ pub(super) struct Measurements {
     /// By the name of the service.
     lowest_ready: BTreeMap<String, u64>,
     volumes_on_two_hosts: BTreeSet<String>,
+    second_writers: BTreeSet<String>,
     pub adopted_restarts: u64,
     pub marker_reads: Vec<super::MarkerRead>,
 }
@@ -56,6 +57,12 @@ impl State {
         self.measurements.volumes_on_two_hosts.iter().cloned().collect()
     }
 
+    /// Returns the volumes and paths on which a replica has ever started while one of the same service was stopping.
+    /// Both could write.
+    pub fn second_writers(&self) -> Vec<String> {
+        self.measurements.second_writers.iter().cloned().collect()
+    }
+
     /// Counts the replicas of a container's service after the container has ceased to be ready.
     pub(super) fn measure_ready(&mut self, host: usize, id: &str) {
         let service = &self.hosts[host].containers[id].service;
@@ -65,9 +72,25 @@ impl State {
         }
     }
 
-    /// Checks whether other hosts use the local volumes of a container that has started.
+    /// Checks who else uses the volumes of a container that has started.
     pub(super) fn measure_volumes(&mut self, host: usize, id: &str) {
-        let own = &self.hosts[host];
+        let (own, new) = (&self.hosts[host], &self.hosts[host].containers[id]);
+        let old = own
+            .containers
+            .values()
+            .filter(|old| old.id != id && old.service == new.service);
+        let old = old.filter(|old| old.is_running() && old.is_stopping);
+        let written = |mount: &&serde_json::Value| mount["RW"] == true;
+        for mount in old.flat_map(|old| &old.mounts).filter(written) {
+            if new
+                .mounts
+                .iter()
+                .filter(written)
+                .any(|own| own["Source"] == mount["Source"])
+            {
+                self.measurements.second_writers.insert(mount.text("Source").to_owned());
+            }
+        }
         for name in own.containers[id].mounts.iter().map(|mount| mount.text("Name")) {
             if !own.volumes.get(name).is_some_and(|volume| volume.is_local()) {
                 continue;

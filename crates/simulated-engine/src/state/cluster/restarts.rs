@@ -16,6 +16,8 @@ const PREDECESSOR_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 pub(super) struct DelayedStart {
     not_before: Timestamp,
     predecessor: Option<String>,
+    /// The end of the wait for it, which runs side by side with the delay.
+    timeout: Timestamp,
 }
 
 impl State {
@@ -83,12 +85,13 @@ impl State {
     /// Lets a new task prepare its container, but start only after a delay and after the end of its
     /// predecessor.
     pub(super) fn delay_start(&mut self, id: &str, delay: SignedDuration, predecessor: Option<String>) {
-        let not_before = self.now + delay;
+        let (not_before, timeout) = (self.now + delay, self.now + PREDECESSOR_TIMEOUT);
         let task = &mut self.formed_mut().tasks[id];
         task.desired = DesiredState::Ready;
         task.start = Some(DelayedStart {
             not_before,
             predecessor,
+            timeout,
         });
     }
 
@@ -102,7 +105,7 @@ impl State {
                     !task.state.has_ended() && node.is_none_or(|node| node.is_some_and(|node| !node.is_down()))
                 });
                 match waits {
-                    true => start.not_before + PREDECESSOR_TIMEOUT,
+                    true => start.not_before.max(start.timeout),
                     false => start.not_before,
                 }
             });
