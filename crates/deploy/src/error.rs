@@ -299,6 +299,21 @@ impl Interrupted {
     }
 }
 
+impl DeployError {
+    /// Returns the error of a command that has failed at one of `total` hosts.
+    pub(crate) fn of_host(host: &str, error: HostFailureCause, total: usize) -> DeployError {
+        let host = host.to_owned();
+        match error {
+            HostFailureCause::Interrupted => Interrupted.during(&format!("host `{host}`")),
+            error => DeployError::Hosts {
+                failed: vec![HostFailure { host, error }],
+                total,
+                then: None,
+            },
+        }
+    }
+}
+
 impl From<Interrupted> for StepError {
     fn from(_: Interrupted) -> Self {
         StepError::Interrupted

@@ -191,7 +191,11 @@ pub fn bound_folder<'a>(options: impl IntoIterator<Item = (&'a String, &'a Strin
 /// Returns the volume names and host paths that a Swarm service mounts, and whether it can write to
 /// each.
 pub fn mounted_by(spec: &models::ServiceSpec) -> impl Iterator<Item = (&str, bool)> {
-    let container = spec.task_template.iter().flat_map(|task| &task.container_spec);
+    mounted_in(spec.task_template.as_ref())
+}
+
+pub(crate) fn mounted_in(template: Option<&models::TaskSpec>) -> impl Iterator<Item = (&str, bool)> {
+    let container = template.into_iter().flat_map(|task| &task.container_spec);
     let mounts = container.flat_map(|container| container.mounts.iter().flatten());
     let sources = mounts.filter_map(|mount| Some((mount.source.as_deref()?, mount.read_only != Some(true))));
     sources.filter(|(source, _)| !source.is_empty())

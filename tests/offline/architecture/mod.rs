@@ -82,6 +82,16 @@ fn no_sibling_files_differ_only_by_a_plural() {
 }
 
 #[test]
+fn no_failed_call_is_dropped_in_silence() {
+    let mut sources = read(&["src", "crates/deploy/src", "crates/hosts/src", "crates/controller/src"]);
+    sources.retain(|_, text| String::from_iter(text.split_whitespace()).contains(".await.ok()"));
+    assert_none(
+        &Vec::from_iter(sources.into_keys()),
+        "handle the error, or use `logged` in place of `ok`",
+    );
+}
+
+#[test]
 fn test_names_have_at_most_60_characters() {
     let names = names::long_test_names(&read(&["src", "crates", "tests"]));
     assert_none(&names, "shorten these names");

@@ -151,6 +151,31 @@ fn drain_reports_why_replicas_cannot_overlap() {
 }
 
 #[test]
+fn drain_counts_what_other_services_have_taken() {
+    let mut nodes = [node(1, &[]), node(2, &[])];
+    nodes[0].memory_bytes = 3 << 30;
+    let port = r#"{"EndpointSpec": {"Ports": [{"PublishedPort": 80, "PublishMode": "host"}]}}"#;
+    let memory = r#"{"TaskTemplate": {"Resources": {"Reservations": {"MemoryBytes": 2147483648}}}}"#;
+    for (spec, reason) in [(port, "host port 80"), (memory, "lab-1 has 1024 MiB of memory left")] {
+        let spec: models::ServiceSpec = serde_json::from_str(spec).unwrap();
+        let services = ["web", "staging"].map(|name| ObservedService {
+            spec: spec.clone(),
+            ..service(name, Some(1), &[])
+        });
+        let tasks = [task("web", 2), task("staging", 1)].map(|own| ObservedTask {
+            spec: spec.task_template.clone().map(Box::new),
+            ..own
+        });
+        let found = drained(&nodes, &services, &tasks);
+        assert_eq!(found.outages("lab-2", true).len(), 1);
+        assert!(
+            found.moves[0].overlap.as_ref().unwrap_err().contains(reason),
+            "{found:?}"
+        );
+    }
+}
+
+#[test]
 fn drain_does_not_overlap_replicas_that_complete() {
     let nodes = [node(1, &[]), node(2, &[]), node(3, &[])];
     let done = ObservedTask {

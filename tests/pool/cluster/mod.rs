@@ -48,6 +48,7 @@ mod releases;
 mod replicas;
 mod revisions;
 mod single_engine;
+mod slow_stop;
 mod ssh_hosts;
 mod survive;
 mod two_files;

@@ -38,6 +38,8 @@ pub enum Invariant {
     /// As many replicas run as the update rules demand.
     EnoughReplicas,
     VolumeOnOneHost,
+    /// No replica starts on data to which its predecessor can still write.
+    OneWriter,
     /// Hoist stops no engine that the majority of the managers needs.
     KeepsQuorum,
     /// A backup that exists has the same content as without faults.
@@ -190,6 +192,8 @@ impl<'a> Checks<'a> {
         );
         if self.hosts_were_healthy() {
             self.replicas(watched);
+            let written = self.pool.with(|state| state.second_writers());
+            self.check(Invariant::OneWriter, written.into_iter().next());
         }
     }
 

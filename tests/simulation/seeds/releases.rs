@@ -242,11 +242,20 @@ fn change_waits_for_the_replicas_that_scaling_has_removed() {
 }
 
 #[test]
-fn removed_replica_that_never_stops_blocks_no_change() {
-    without_shop(async |pool, state| {
-        let file = slow_to_stop("web", 1, 2, "5h");
-        assert_eq!(left_at_next_change(pool, state, "5h", file, Command::Up).await, 2);
-    });
+fn removed_replica_that_never_stops_blocks_only_with_data() {
+    for (volumes, is_blocked) in [("", false), ("data:/data", true)] {
+        let file = |replicas| {
+            let service = format!("image: nginx, volumes: [{volumes}], stop_grace_period: 5h, scale: {replicas}");
+            File::Services(format!("services: {{web: {{{service}}}}}\nvolumes: {{data: {{}}}}").leak())
+        };
+        without_shop(async |pool, state| {
+            run_all_in(pool, state, &[(file(2), Command::Up), (file(1), Command::Up)]).await;
+            match run(pool, state, file(2), Command::Up).await {
+                Ending::Failed(text) => assert!(is_blocked && text.contains("still stopping"), "{text}"),
+                ending => assert_eq!((ending, is_blocked), (Ending::Succeeded, false)),
+            }
+        });
+    }
 }
 
 #[test]

@@ -103,7 +103,9 @@ pub fn activate<'a>(
         let started = Instant::now();
         let (survey, manager, nodes) = members(project, operator, names).await?;
         let mut changed = 0;
-        for (_, node) in &nodes {
+        for (host, node) in &nodes {
+            let ended = drain_host::until_writers_end(&manager, node, operator).await;
+            ended.map_err(|error| DeployError::of_host(host, error, nodes.len()))?;
             changed += usize::from(drain_host::activate(&manager, &node.id).await?);
         }
         for (host, node) in &nodes {

@@ -14,7 +14,6 @@ mod attaching;
 mod checks;
 mod copying;
 mod records;
-mod removed_replicas;
 mod starting;
 
 use std::sync::Arc;
@@ -30,6 +29,7 @@ use crate::session::Session;
 use crate::steps::container_files;
 use crate::steps::{hooks, remove_resource};
 use crate::wait::condition::at_most;
+use crate::wait::old_replicas;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use hoist_compose::Project;
 use hoist_engine::error::unless_missing;
@@ -283,13 +283,9 @@ impl RunningMove<'_> {
         let manager = self.context.manager()?;
         for service in self.services(observed).rev() {
             let name = service.labels.get(labels::SERVICE).unwrap_or(&service.name);
-            let stopped = Box::pin(removed_replicas::until_stopped(
-                self.context,
-                observed,
-                name,
-                &service.id,
-            ))
-            .await;
+            let (id, limit) = (Some(service.id.as_str()), self.context.timeout);
+            let until_ended = || Box::pin(old_replicas::until_ended(self.context, name, id, &service.spec, limit));
+            let stopped = until_ended().await;
             stopped.map_err(|error| self.failure(name, error))?;
             if has_ended(service, observed) || service.spec.mode.as_ref().is_some_and(|mode| mode.replicated.is_none())
             {
@@ -299,6 +295,7 @@ impl RunningMove<'_> {
             manager.modify_service(&service.id, volume_move::stopped).await?;
             let stopped = self.context.wait_for_tasks(name, at_most(&service.id, 0)).await;
             stopped.map_err(|error| self.failure(name, error))?;
+            until_ended().await.map_err(|error| self.failure(name, error))?;
         }
         for name in self.planned.services.iter().rev() {
             let own = observed

@@ -122,6 +122,8 @@ impl Planner for FromFile<'_> {
         let (project, intent) = (&*session.project, self.intent);
         let mut planned = Planned::new(session.plan(observed, intent)?, ());
         planned.outages = outages::of_updates(observed, &planned.plan);
+        let slow = outages::of_slow_stops(project, observed, &planned.plan);
+        planned.outages.extend(slow);
         planned.covered = applied_services(project, observed, intent);
         if !intent.keeps_definitions() {
             planned.taken.clone_from(&planned.covered);

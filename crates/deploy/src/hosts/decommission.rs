@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use super::drain_host::{Purpose, activate, close, plan_drain};
+use super::drain_host::{self, Purpose, activate, close, plan_drain};
 use super::handover::Handover;
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::HostProgress;
@@ -14,7 +14,7 @@ use crate::operator::Operator;
 use crate::pool::{firewall, trust};
 use futures_util::future::BoxFuture;
 use hoist_bootstrap::{self as bootstrap, BootstrapError};
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::nodes::NodeChange;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engine, Engines, labels};
@@ -78,7 +78,7 @@ pub fn decommission<'a>(
             let was_open = ObservedNode::of_host(&nodes, &host.name).is_some_and(|node| node.active);
             let taken = one(operator, providers, host, &nodes, engines, removal).await;
             if taken.is_err() && was_open {
-                reopen(&host.name, engines).await;
+                reopen(&host.name, engines, operator).await;
             }
             match taken {
                 Ok(()) => {}
@@ -234,27 +234,25 @@ async fn remaining_engine<'a>(host: &Host, engines: &'a Engines) -> Option<&'a E
         .hosts
         .get(&host.name)
         .filter(|_| host.provider == ProviderKind::Ssh)?;
-    let state = engine.with_timeout(ANSWER_LIMIT).swarm_state().await.ok()?;
-    let nodes = engines.manager.as_ref()?.nodes().await.ok()?;
+    let state = engine.with_timeout(ANSWER_LIMIT).swarm_state().await.logged()?;
+    let nodes = engines.manager.as_ref()?.nodes().await.logged()?;
     (ObservedNode::of_host(&nodes, &host.name)?.id == state.node_id()?).then_some(engine)
 }
 
 /// Reactivates a host whose removal failed, if it is still in the cluster. It takes replicas again.
-/// Ignores errors, because the failed removal is already reported.
-async fn reopen(host: &str, engines: &Engines) {
+async fn reopen(host: &str, engines: &Engines, operator: &Operator) {
     let Some(manager) = engines.find_manager().await else {
-        return;
+        return drain_host::warn_of_drained(host, &std::io::Error::other("no manager answers"), operator);
     };
-    if let Some(node) = manager
-        .nodes()
-        .await
-        .ok()
-        .as_deref()
-        .and_then(|nodes| ObservedNode::of_host(nodes, host))
-        // Its engine may have left. The next run trusts the check of its data only while it is drained.
-        .filter(|node| !node.labels.contains_key(labels::LEAVING))
-    {
-        let _ = activate(&manager, &node.id).await;
+    match manager.nodes().await {
+        Ok(nodes) => {
+            // Its engine may have left. The next run trusts the check of its data only while it is drained.
+            let node = ObservedNode::of_host(&nodes, host).filter(|node| !node.labels.contains_key(labels::LEAVING));
+            if let Some(node) = node {
+                drain_host::reopen(&manager, node, operator).await;
+            }
+        }
+        Err(error) => drain_host::warn_of_drained(host, &error, operator),
     }
 }
 

@@ -13,6 +13,7 @@
 //!
 //! Does not take hosts out of the cluster and does not move containers or data.
 
+mod reopening;
 mod replacements;
 mod replicas;
 
@@ -20,6 +21,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
+pub(crate) use reopening::{reopen, until_writers_end, warn_of_drained};
 pub(crate) use replacements::until_running;
 use replacements::{StartFailure, start_replacements, wait_elsewhere};
 pub use replicas::lower;
@@ -35,6 +37,7 @@ use crate::step_context::task_watch::TaskWatch;
 use crate::steps::images::from_hosts;
 use crate::steps::ingress::old_routers;
 use hoist_bootstrap::BootstrapError;
+use hoist_engine::error::cause_chain;
 use hoist_engine::models::ServiceSpec;
 use hoist_engine::nodes::{Availability, NodeChange};
 use hoist_engine::observation::{ObservedNode, ObservedTask, TaskState};
@@ -258,6 +261,16 @@ pub async fn activate(manager: &Engine, node: &str) -> Result<bool, EngineError>
     manager.change_node(node, &change).await
 }
 
+fn not_empty(host: &str, error: WaitError<EngineError>) -> HostFailureCause {
+    match error {
+        WaitError::Failed(source) => during(host, source),
+        timed_out @ WaitError::TimedOut { .. } => HostFailureCause::NotEmpty {
+            host: host.to_owned(),
+            reason: timed_out.to_string(),
+        },
+    }
+}
+
 pub(super) async fn set(manager: &Engine, node: &str, availability: Availability) -> Result<bool, EngineError> {
     let change = NodeChange {
         availability: Some(availability),
@@ -273,15 +286,25 @@ pub(super) async fn plan_drain(
     manager: &Engine,
 ) -> Result<Draining, EngineError> {
     let containers = async {
-        let Some(engine) = engines.hosts.get(host) else {
-            return Vec::new();
-        };
-        let listed = engine.with_timeout(ANSWER_LIMIT).containers(&[labels::PROJECT]).await;
-        // Replicas of an engine that does not answer can still move.
-        listed.unwrap_or_default()
+        match engines.hosts.get(host) {
+            Some(engine) => engine.with_timeout(ANSWER_LIMIT).containers(&[labels::PROJECT]).await,
+            None => Ok(Vec::new()),
+        }
     };
     let (services, tasks, containers) = tokio::join!(manager.services(&[]), manager.tasks(&[]), containers);
-    Ok(draining(host, nodes, &services?, &tasks?, &containers))
+    // Replicas of an engine that does not answer can still move.
+    let found = draining(
+        host,
+        nodes,
+        &services?,
+        &tasks?,
+        containers.as_deref().unwrap_or_default(),
+    );
+    let unlisted = containers.err().filter(|_| !found.moves.is_empty());
+    Ok(Draining {
+        unlisted: unlisted.map(|error| cause_chain(&error)),
+        ..found
+    })
 }
 
 fn announce(host: &str, found: &Draining, operator: &Operator) {
@@ -363,13 +386,7 @@ async fn wait_until_empty(
                 }
             })
         });
-    waited.await?.map_err(|error| match error {
-        WaitError::Failed(source) => during(host, source),
-        timed_out @ WaitError::TimedOut { .. } => HostFailureCause::NotEmpty {
-            host: host.to_owned(),
-            reason: timed_out.to_string(),
-        },
-    })
+    waited.await?.map_err(|error| not_empty(host, error))
 }
 
 /// Waits until as many replicas run as before, and no more. Stopped replicas must be back, and the

@@ -177,9 +177,10 @@ async fn check(
     force: bool,
     but_for: Option<&str>,
 ) -> Result<Vec<String>, DeployError> {
+    let mut unlisted = BTreeMap::new();
     if !force {
         survey.check_access(operator)?;
-        check_unused(project, &survey.engines, but_for).await?;
+        unlisted = check_unused(project, &survey.engines, but_for).await?;
     }
     let (mut unchecked, mut foreign, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
     for provider in survey.providers.all() {
@@ -190,7 +191,11 @@ async fn check(
     hosts.retain(|host| project.hosts.contains_key(&host.group));
     let mut data = survey.data(project, operator).volumes(&hosts).await;
     for host in hosts {
-        match data.remove(&host.name) {
+        let found = match (data.remove(&host.name), unlisted.remove(&host.name)) {
+            (Some(Ok(_)), Some(reason)) => Some(Err(reason)),
+            (found, _) => found,
+        };
+        match found {
             Some(Ok(mut found)) => {
                 let loss = HostData::of(&found).blocker(host.provider);
                 warnings.extend(loss.map(|loss| format!("host `{}`: {loss}", host.name)));
@@ -253,43 +258,42 @@ pub(super) fn remember_checked(project: &Project, operator: &Operator, hosts: &[
     }
 }
 
-/// Fails if a project other than `but_for` runs on the pool.
-///
-/// # Errors
-///
-/// [`DeployError::PoolInUse`] with the names of the projects.
-pub async fn check_unused(project: &Project, engines: &Engines, but_for: Option<&str>) -> Result<(), DeployError> {
-    let mut users = users(engines).await?;
+/// Fails with [`DeployError::PoolInUse`] if a project other than `but_for` runs on the pool. Returns the hosts that do
+/// not list their containers, each with the reason.
+async fn check_unused(
+    project: &Project,
+    engines: &Engines,
+    but_for: Option<&str>,
+) -> Result<BTreeMap<String, String>, DeployError> {
+    let name = |labels: &BTreeMap<String, String>| labels.get(labels::PROJECT).cloned();
+    let (mut users, mut unlisted) = (BTreeSet::new(), BTreeMap::new());
+    if let Some(manager) = &engines.manager {
+        let services = manager.services(&[labels::PROJECT]).await?;
+        users.extend(services.iter().filter_map(|service| name(&service.labels)));
+    }
+    let asked = engines
+        .hosts
+        .values()
+        .map(|engine| async { engine.with_timeout(ANSWER_LIMIT).containers(&[labels::PROJECT]).await });
+    for (host, answer) in engines.hosts.keys().zip(join_all(asked).await) {
+        match answer {
+            Ok(containers) => {
+                let placed = containers
+                    .iter()
+                    .filter(|container| !container.is_task() || engines.manager.is_none() && container.is_running());
+                users.extend(placed.filter_map(|container| name(&container.labels)));
+            }
+            Err(error) => drop(unlisted.insert(host.clone(), cause_chain(&error))),
+        }
+    }
     users.retain(|name| Some(name.as_str()) != but_for);
     if users.is_empty() {
-        return Ok(());
+        return Ok(unlisted);
     }
     Err(DeployError::PoolInUse {
         pool: project.pool.name.clone(),
         projects: users.into_iter().collect(),
     })
-}
-
-/// Returns the projects that run on the pool, according to the engines that answer.
-async fn users(engines: &Engines) -> Result<BTreeSet<String>, DeployError> {
-    let name = |labels: &BTreeMap<String, String>| labels.get(labels::PROJECT).cloned();
-    let mut users = BTreeSet::new();
-    if let Some(manager) = &engines.manager {
-        let services = manager.services(&[labels::PROJECT]).await?;
-        users.extend(services.iter().filter_map(|service| name(&service.labels)));
-    }
-    let asked = engines.hosts.values().map(|engine| async {
-        let engine = engine.with_timeout(ANSWER_LIMIT);
-        // `check` reports the hosts that do not answer.
-        engine.containers(&[labels::PROJECT]).await.unwrap_or_default()
-    });
-    for containers in join_all(asked).await {
-        let placed = containers
-            .iter()
-            .filter(|container| !container.is_task() || engines.manager.is_none() && container.is_running());
-        users.extend(placed.filter_map(|container| name(&container.labels)));
-    }
-    Ok(users)
 }
 
 /// Removes one host of a cluster that is removed completely.

@@ -165,6 +165,8 @@ async fn reopen(operator: &Operator, to_update: &[Host], pool: &mut Pool) -> Res
         let node = &pool.nodes[index];
         let name = node.host_name().to_owned();
         if is_closed(node) && !to_update.iter().any(|host| host.name == name) {
+            let ended = drain_host::until_writers_end(&manager, node, operator).await;
+            ended.map_err(|error| DeployError::of_host(&name, error, pool.hosts.len()))?;
             drain_host::set(&manager, &node.id, Availability::Active).await?;
             let host = pool.hosts.iter().find(|host| host.name == name);
             let served = match host.filter(|_| node.ready && !to_update.is_empty()) {
@@ -198,14 +200,7 @@ async fn wait_before_next_turn(
     match before.wait_until_back(&[host], &pool.engines, operator).await {
         Ok(()) => Ok(()),
         Err(HostFailureCause::Interrupted) => Err(interrupted(&[vec![host.name.as_str()]])),
-        Err(error) => Err(DeployError::Hosts {
-            failed: vec![HostFailure {
-                host: host.name.clone(),
-                error,
-            }],
-            total: pool.hosts.len(),
-            then: None,
-        }),
+        Err(error) => Err(DeployError::of_host(&host.name, error, pool.hosts.len())),
     }
 }
 
@@ -236,7 +231,7 @@ async fn one_turn(
         return Ok(hosts.iter().map(|host| fail(host, not_updated(host))).collect());
     }
     let before = Baseline::observe(&manager, hosts, &nodes).await?;
-    let lasting = containers::lasting(hosts, pool).await;
+    let lasting = containers::lasting(hosts, pool, operator).await?;
     let engines = Engines {
         manager: Some(manager.clone()),
         hosts: pool.engines.hosts.clone(),
@@ -257,7 +252,7 @@ async fn one_turn(
         let ours = node.active || is_closed(node);
         if ours {
             mark(&manager, &node.id).await?;
-            closed.push(node.id.clone());
+            closed.push(node);
         }
         serving::announce_ports(&host.name, &mesh_ports, operator);
         let emptied = if ours && work.project.pool.host_updates.drain && empties(&manager, node, &nodes).await? {
@@ -270,7 +265,7 @@ async fn one_turn(
         };
         if let Err(error) = emptied {
             for node in &closed {
-                drain_host::activate(&manager, node).await?;
+                drain_host::reopen(&manager, node, operator).await;
             }
             return Ok(vec![fail(host, error)]);
         }
@@ -314,19 +309,22 @@ async fn one_turn(
         .any(|failure| matches!(failure.error, HostFailureCause::Interrupted))
     {
         for host in hosts {
-            end_turn(&manager_for(&names, pool)?, &host.name).await;
+            end_turn(&manager_for(&names, pool)?, &host.name, operator).await;
         }
     }
     Ok(failed)
 }
 
 /// Removes the label of the update and activates the host, if its engine runs. If the update has
-/// failed, the old bootstrap digest still marks it as pending. Ignores errors, because the next run
-/// finds the label.
-async fn end_turn(manager: &Engine, host: &str) {
-    let Ok(nodes) = manager.nodes().await else { return };
-    if let Some(node) = ObservedNode::of_host(&nodes, host).filter(|node| node.ready && is_closed(node)) {
-        let _ = drain_host::activate(manager, &node.id).await;
+/// failed, the old bootstrap digest still marks it as pending. After an error, the next run finds the label.
+async fn end_turn(manager: &Engine, host: &str, operator: &Operator) {
+    match manager.nodes().await {
+        Ok(nodes) => {
+            if let Some(node) = ObservedNode::of_host(&nodes, host).filter(|node| node.ready && is_closed(node)) {
+                drain_host::reopen(manager, node, operator).await;
+            }
+        }
+        Err(error) => drain_host::warn_of_drained(host, &error, operator),
     }
 }
 

@@ -26,6 +26,7 @@ pub(crate) mod replace_containers;
 mod replica_times;
 pub(crate) mod scale_running;
 pub(crate) mod services;
+mod stop_first;
 pub(crate) mod stop_timeout;
 mod trial;
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
-use super::{object_ids, previous_version, release};
+use super::{object_ids, previous_version, release, stop_first};
 use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
@@ -22,7 +22,7 @@ use hoist_engine::services::{ServiceChange, covers};
 use hoist_engine::{Engine, Progress, labels, models};
 use hoist_plan::ServicePlan;
 use hoist_plan::operations::in_service::PreUpgradeState;
-use hoist_plan::swarm::replicas;
+use hoist_plan::swarm::{replicas, stopped};
 
 /// How long scaling waits for an update. After that it goes ahead, because the update may be stuck.
 const UPDATE_LIMIT: Duration = Duration::from_secs(60);
@@ -36,6 +36,7 @@ pub(crate) fn create<'a>(context: &'a StepContext, planned: &'a ServicePlan) -> 
         Box::pin(release::add_quick_checks(context, planned, &mut spec)).await?;
         object_ids::fill_in(manager, &planned.service, &mut spec).await?;
         let credentials = context.credentials.for_service(&spec).await;
+        Box::pin(stop_first::before_creation(context, planned)).await?;
         // Ctrl-C also ends a credential helper. Without credentials, hosts could not pull the image.
         context.check_interrupt()?;
         let id = match manager.create_service(spec.clone(), &credentials).await {
@@ -72,6 +73,27 @@ pub(crate) fn update<'a>(
     id: &'a str,
 ) -> BoxFuture<'a, Result<(), StepError>> {
     Box::pin(async move {
+        let mut former = None;
+        match (apply(context, planned, id, &mut former).await, former) {
+            (Err(error), Some(former)) => {
+                let mut former = ServicePlan::from_previous_spec(&planned.service, former);
+                former.release.replaces = true;
+                let restore = async { apply(context, &former, id, &mut None).await };
+                Err(stop_first::after_failure(context, planned, id, error, restore).await?)
+            }
+            (outcome, _) => outcome,
+        }
+    })
+}
+
+/// Does the work of [`update`]. If that stops the service first, `before_stop` gets its former definition.
+fn apply<'a>(
+    context: &'a StepContext,
+    planned: &'a ServicePlan,
+    id: &'a str,
+    before_stop: &'a mut Option<models::ServiceSpec>,
+) -> BoxFuture<'a, Result<(), StepError>> {
+    Box::pin(async move {
         context.report_progress(&planned.service, ServiceProgress::Updating);
         let manager = context.manager()?;
         let mut spec = with_image(context, planned);
@@ -86,8 +108,12 @@ pub(crate) fn update<'a>(
             }
         };
         let mut before = tasks().await?;
+        let is_changing = before.iter().any(ObservedTask::is_stopping);
+        *before_stop = Box::pin(stop_first::before_update(context, planned, &spec, id, &before)).await?;
         if before.iter().any(is_surplus) {
             Box::pin(wait_for_surplus(context, &planned.service, id)).await?;
+        }
+        if is_changing || before_stop.is_some() {
             before = tasks().await?;
         }
         if !planned.force
@@ -295,12 +321,22 @@ pub(crate) async fn roll_back(
     before: &PreUpgradeState,
     marks: &[(&str, &str)],
 ) -> Result<(), StepError> {
-    let mut spec = before.at_rollback_pace();
+    let mut spec = stopped::before_update(before.at_rollback_pace());
     hoist_plan::swarm::pin::keep(&mut spec, found);
     spec.labels
         .get_or_insert_default()
         .extend(marks.iter().map(|&(label, value)| (label.to_owned(), value.to_owned())));
-    update(context, &ServicePlan::from_previous_spec(name, spec), &found.id).await?;
+    let of_replicas = |own: &models::ServiceSpec| {
+        let template = own.task_template.clone();
+        template.map(|own| models::TaskSpec {
+            placement: None,
+            force_update: None,
+            ..own
+        })
+    };
+    let mut planned = ServicePlan::from_previous_spec(name, spec);
+    planned.release.replaces = of_replicas(&planned.spec) != of_replicas(&found.spec);
+    apply(context, &planned, &found.id, &mut None).await?;
     let finished = |found: &ObservedService| {
         let mut spec = found.spec.clone();
         spec.update_config.clone_from(&before.spec.update_config);

@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::error::StepError;
+use crate::polling::Wait;
 use crate::step_context::StepContext;
 use hoist_engine::observation::{ObservedTask, TaskState};
 use hoist_engine::{Progress, WaitError};
@@ -26,6 +27,20 @@ impl StepContext {
     pub(crate) async fn wait_for<T, Check>(
         &self,
         service: &str,
+        condition: impl FnMut() -> Check,
+    ) -> Result<T, StepError>
+    where
+        Check: Future<Output = Result<Progress<T>, StepError>>,
+    {
+        self.wait_for_within(service, self.timeout, INTERVAL, condition).await
+    }
+
+    /// Does the same as [`StepContext::wait_for`] with another time limit, which may be longer.
+    pub(super) async fn wait_for_within<T, Check>(
+        &self,
+        service: &str,
+        limit: Duration,
+        interval: Duration,
         mut condition: impl FnMut() -> Check,
     ) -> Result<T, StepError>
     where
@@ -38,7 +53,8 @@ impl StepContext {
             };
         }
         let subject = format!("service `{service}`");
-        let waited = self.wait(&subject, self.timeout, INTERVAL).until(condition).await?;
+        let wait = Wait::new(&self.interrupt, limit, interval).saying(&self.events, &subject);
+        let waited = wait.until(condition).await?;
         waited.map_err(|error| match error {
             WaitError::Failed(error) => error,
             WaitError::TimedOut { waited, last } => StepError::TimedOut {

@@ -9,14 +9,15 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::aborted_start::{Resumption, is_aborted};
-use super::condition::{INTERVAL, none_stopping};
+use super::condition::INTERVAL;
 use super::failure_reason::{UNHEALTHY, replica_ended, why_replica_failed};
 use super::task_summary::{ended, summarize};
-use super::{blocked, swarm_update};
+use super::{blocked, old_replicas, swarm_update};
 use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
 use hoist_engine::ImageName;
+use hoist_engine::error::Logged;
 use hoist_engine::observation::{ObservedTask, TaskState};
 use hoist_plan::swarm::replicas::replica_of;
 use hoist_plan::{Readiness, ServicePlan};
@@ -79,6 +80,8 @@ async fn until_up(
     let mut watch = blocked::StallTimer::default();
     let mut told = (u64::MAX, None);
     let mut examined = BTreeSet::new();
+    // Swarm deletes the oldest task of a replica a moment after its third failure.
+    let mut failures: Vec<ObservedTask> = Vec::new();
     let (mut resumption, mut requested) = (Resumption::default(), started);
     loop {
         let tasks = context
@@ -112,6 +115,15 @@ async fn until_up(
             None => desired_of_global(&tasks, id, now.completed),
         };
         let completes = planned.must_be == Readiness::Completed;
+        let only_old_ones_stop = now.old > 0 && now.old == now.stopping && now.running + now.completed >= desired;
+        if only_old_ones_stop {
+            now.message = Some(old_replicas::STILL_STOPPING.to_owned());
+        }
+        let is_late = started.elapsed() > context.timeout;
+        let leaves_old = only_old_ones_stop && is_late && !completes;
+        if leaves_old {
+            now.old = 0;
+        }
         if now.completed >= desired && now.old == 0 && (completes || desired > 0) {
             context.report_progress(service, ServiceProgress::Completed);
             return Ok(());
@@ -157,6 +169,9 @@ async fn until_up(
             return Ok(());
         }
         if settled {
+            if leaves_old {
+                old_replicas::note_late(context, service);
+            }
             context.report_progress(
                 service,
                 ServiceProgress::Running {
@@ -166,7 +181,9 @@ async fn until_up(
             );
             return Ok(());
         }
-        let again_and_again = || now.ended.first().filter(|_| fails_too_often(planned, &now.ended));
+        failures.retain(|task| tasks.iter().all(|own| own.id != task.id));
+        failures.extend(now.ended.iter().cloned());
+        let again_and_again = || now.ended.first().filter(|_| fails_too_often(planned, &failures));
         if let Some(task) = now.given_up.as_ref().or_else(again_and_again) {
             return Err(failure(context, planned, task).await);
         }
@@ -179,7 +196,7 @@ async fn until_up(
             // specification. Either nothing differed, or an incomplete earlier update had not
             // reached them. The replicas that it had started may still be stopping.
             if !planned.release.leaves_old {
-                context.wait_for_tasks(service, none_stopping(id)).await?;
+                old_replicas::after_update(context, service, id).await?;
             }
             return Box::pin(converge(context, planned, id, &BTreeSet::new())).await;
         }
@@ -201,7 +218,7 @@ async fn until_up(
                 reason: reason.clone(),
             });
         }
-        if started.elapsed() > context.timeout {
+        if is_late && !leaves_old {
             let last = now
                 .message
                 .clone()
@@ -284,7 +301,7 @@ async fn container_state(context: &StepContext, tasks: &[ObservedTask], id: &str
     let asked = running.map(|task| async {
         let host = context.tasks.host_of(task).await?;
         let engine = context.engine(&host).ok()?;
-        let found = engine.inspect_container(task.container_id.as_deref()?).await.ok()?;
+        let found = engine.inspect_container(task.container_id.as_deref()?).await.logged()?;
         found.state?.running
     });
     let states = join_all(asked).await.into_iter().map(|running| match running {

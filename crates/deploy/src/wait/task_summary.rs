@@ -14,6 +14,8 @@ pub(super) struct TaskSummary {
     pub running: u64,
     /// Tasks from before the change that still run or may still start.
     pub old: usize,
+    /// The old tasks that the cluster has told to stop.
+    pub stopping: usize,
     /// The old tasks that run and are not about to stop.
     pub kept: u64,
     /// New tasks that have ended, except those of completed replicas.
@@ -68,15 +70,15 @@ pub(super) fn summarize(
                 _ => "starting".to_owned(),
             })
         });
+    let awaited = own
+        .iter()
+        .filter(|task| old.contains(&task.id) && is_alive(task) && !(planned.release.leaves_old && task.is_stopping()));
     TaskSummary {
         running: new()
             .filter(|task| task.state == TaskState::Running && task.desired_state == TaskState::Running)
             .count() as u64,
-        old: own
-            .iter()
-            .filter(|task| old.contains(&task.id))
-            .filter(|task| is_alive(task) && !(planned.release.leaves_old && task.is_stopping()))
-            .count(),
+        old: awaited.clone().count(),
+        stopping: awaited.filter(|task| task.is_stopping()).count(),
         kept: own
             .iter()
             .filter(|task| old.contains(&task.id))

@@ -74,6 +74,8 @@ pub struct Verdict<'a> {
 pub enum Fault<'a> {
     /// `hoist volumes move` has stopped it, and has not finished.
     Moving,
+    /// An update has stopped it, and has not started the new version.
+    StoppedForUpdate,
     /// Replicas run, but none passes the check of the route to this port.
     Unserved(u16),
     /// With the newest of the failed tasks.
@@ -132,6 +134,8 @@ pub fn judge<'a>(service: &ObservedService, facts: Facts<'a>) -> Verdict<'a> {
         reason: None,
     };
     if verdict.is_stopped {
+        let update = stopped.and(service.labels.get(labels::STOPPED_FOR_UPDATE));
+        verdict.faults.extend(update.map(|_| Fault::StoppedForUpdate));
         return verdict;
     }
     let unserved = facts
@@ -270,7 +274,7 @@ impl<'a> Verdict<'a> {
     /// Describes the gravest fault, unless the numbers of replicas or the state of an update say it.
     pub fn hidden_fault(&self) -> Option<String> {
         let is_hidden = match self.faults.first()? {
-            Fault::Moving | Fault::Unserved(_) => true,
+            Fault::Moving | Fault::StoppedForUpdate | Fault::Unserved(_) => true,
             Fault::HalfUpdated => false,
             _ => self.ready >= self.wanted,
         };
@@ -296,6 +300,7 @@ impl fmt::Display for Verdict<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.faults.first() {
             Some(Fault::Moving) => write!(f, "was stopped by a `hoist volumes move` that has not finished"),
+            Some(Fault::StoppedForUpdate) => write!(f, "was stopped for an update that has not finished"),
             Some(Fault::Unserved(port)) => {
                 write!(f, "has no replica that passes the check of its route to port {port}")
             }

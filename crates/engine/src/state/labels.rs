@@ -106,6 +106,9 @@ pub const COPIED_FROM_CREATED: &str = "dev.hoist.copied-from.created";
 pub const REPLICAS_MOVING: &str = "dev.hoist.replicas-moving";
 /// On a service after `hoist stop`: its number of replicas before, or `global`.
 pub const STOPPED: &str = "dev.hoist.stopped";
+/// Next to [`STOPPED`], if an update has stopped the service and is to start it again.
+#[doc(hidden)]
+pub const STOPPED_FOR_UPDATE: &str = "dev.hoist.stopped-for-update";
 /// On a container that is never started and only gives access to a volume: the volume.
 pub const HOLDS_VOLUME: &str = "dev.hoist.holds-volume";
 /// On a [keeper](crate::keepers): its image, as a Swarm service names it.

@@ -2,10 +2,11 @@
 //!
 //! Considers placement constraints, pinned services and free capacity on other hosts.
 
+mod room;
+
 use crate::placement;
 use crate::resources::{anonymous_volumes, images};
-use crate::swarm::replicas::Replicas;
-use hoist_engine::models::{EndpointPortConfigPublishModeEnum, ServiceSpec};
+use crate::swarm::replicas::{Replicas, is_job};
 use hoist_engine::observation::{ObservedContainer, ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::{ImageName, labels};
 
@@ -17,6 +18,9 @@ const COMPLETES: &str = "its replicas run to completion and would do their work 
 pub struct Draining {
     pub moves: Vec<ServiceMove>,
     pub stays: Vec<ImmovableWorkload>,
+    /// Why the containers of the host are unknown, and with them its anonymous volumes.
+    #[doc(hidden)]
+    pub unlisted: Option<String>,
 }
 
 impl Draining {
@@ -29,8 +33,24 @@ impl Draining {
             .filter(|one| one.running > 0)
             .map(|one| format!("service {}", one.service));
         let all = stays.map(|stay| stay.what.clone()).chain(gaps);
+        let unknown = (self.unlisted.iter())
+            .map(|reason| format!("replicas on `{host}` may have anonymous volumes, which go with them: {reason}"));
         all.map(|what| format!("{what} is interrupted when `{host}` stops its replicas"))
+            .chain(unknown)
             .collect()
+    }
+
+    /// Returns the services that lack replicas for as long as the host is drained.
+    #[doc(hidden)]
+    pub fn lasting_outages(&self, host: &str) -> Vec<String> {
+        let of_service = |one: &ServiceMove| {
+            let (ServiceMove { service, running, .. }, reason) = (one, one.lack_of_capacity()?);
+            let left = running.saturating_sub(one.without_host);
+            Some(format!(
+                "without `{host}`, service {service} runs {left} of {running} replicas: {reason}"
+            ))
+        };
+        self.moves.iter().filter_map(of_service).collect()
     }
 
     /// Does the same as [`Self::outages`] for a restart of the engine, which also stops containers.
@@ -64,6 +84,9 @@ pub struct ServiceMove {
     /// Whether new replicas can start on other hosts before these stop. `Err`: why not, which means
     /// an interruption.
     pub overlap: Result<(), String>,
+    /// Number of the replicas on this host that fit on no other one.
+    #[doc(hidden)]
+    pub without_host: u64,
 }
 
 impl ServiceMove {
@@ -124,21 +147,30 @@ pub fn draining(
                 why,
                 stops: true,
             }),
-            Ok(fitting) => draining.moves.push(ServiceMove {
-                id: service.id.clone(),
-                service: service.name.clone(),
-                replicas,
-                // More may run for a moment after the service was scaled down.
-                running: replicas.min(running.iter().filter(|task| task.state == TaskState::Running).count() as u64),
-                here: here as u64,
-                onto: fitting.iter().map(|node| node.host_name().to_owned()).collect(),
-                image: images::image_of(service).filter(images::is_in_no_registry),
-                data: data(service),
-                overlap: match Replicas::of(&service.spec, tasks.iter().filter(|task| task.service_id == service.id)) {
-                    replicas if replicas.completed > 0 => Err(COMPLETES.to_owned()),
-                    _ => check_capacity(&service.spec, &fitting, on, here),
-                },
-            }),
+            Ok(fitting) => {
+                let own = tasks.iter().filter(|task| task.service_id == service.id);
+                let (room, limit) = room::for_replicas(service, &fitting, services, tasks);
+                let without_host = (here as u64).saturating_sub(room);
+                draining.moves.push(ServiceMove {
+                    id: service.id.clone(),
+                    service: service.name.clone(),
+                    replicas,
+                    // More may run for a moment after the service was scaled down.
+                    running: replicas
+                        .min(running.iter().filter(|task| task.state == TaskState::Running).count() as u64),
+                    here: here as u64,
+                    onto: fitting.iter().map(|node| node.host_name().to_owned()).collect(),
+                    image: images::image_of(service).filter(images::is_in_no_registry),
+                    data: data(service),
+                    overlap: match limit {
+                        _ if Replicas::of(&service.spec, own).completed > 0 => Err(COMPLETES.to_owned()),
+                        _ if is_job(&service.spec) => Err(JOB.to_owned()),
+                        Some(reason) if without_host > 0 => Err(reason),
+                        _ => Ok(()),
+                    },
+                    without_host,
+                });
+            }
         }
     }
     let is_run = |found: &&&ObservedContainer| found.is_running() && found.is_run();
@@ -211,47 +243,4 @@ fn fitting<'a>(service: &ObservedService, others: &[&'a ObservedNode]) -> Result
         return Err(format!("no other host fits: {}", rules.join(", ")));
     }
     Ok(fitting)
-}
-
-/// Checks whether the hosts have capacity for `more` replicas in addition to the running ones.
-fn check_capacity(
-    spec: &ServiceSpec,
-    fitting: &[&ObservedNode],
-    on: impl Fn(&ObservedNode) -> usize,
-    more: usize,
-) -> Result<(), String> {
-    let replicated = spec.mode.as_ref().is_none_or(|mode| mode.replicated.is_some());
-    if !replicated {
-        return Err(JOB.to_owned());
-    }
-    let ports = spec
-        .endpoint_spec
-        .as_ref()
-        .and_then(|endpoint| endpoint.ports.as_deref());
-    let host_port = (ports.unwrap_or_default().iter()).find(|port| {
-        port.publish_mode == Some(EndpointPortConfigPublishModeEnum::HOST)
-            && port.published_port.is_some_and(|number| number > 0)
-    });
-    if let Some(port) = host_port
-        && fitting.iter().filter(|node| on(node) == 0).count() < more
-    {
-        let number = port.published_port.unwrap_or_default();
-        return Err(format!(
-            "each replica publishes host port {number}, and no other host has it free"
-        ));
-    }
-    let placement = spec
-        .task_template
-        .as_ref()
-        .and_then(|template| template.placement.as_ref());
-    let limit = placement.and_then(|placement| placement.max_replicas).unwrap_or(0);
-    if let Ok(limit @ 1..) = usize::try_from(limit) {
-        let free: usize = fitting.iter().map(|node| limit.saturating_sub(on(node))).sum();
-        if free < more {
-            return Err(format!(
-                "no capacity on the other hosts (`max_replicas_per_node: {limit}`)"
-            ));
-        }
-    }
-    Ok(())
 }

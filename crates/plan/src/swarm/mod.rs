@@ -8,6 +8,8 @@ pub mod replicas;
 pub mod runtime;
 pub mod service_changes;
 pub mod service_spec;
+#[doc(hidden)]
+pub mod slow_stop;
 pub mod stopped;
 pub mod trial;
 pub(crate) mod update_order;

@@ -15,6 +15,8 @@ use hoist_engine::models::ServiceSpecUpdateConfigOrderEnum::START_FIRST;
 /// The defaults of one change of a service.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Release {
+    /// The change replaces the replicas.
+    pub replaces: bool,
     /// New replicas get [`quick_checks`].
     pub quick_checks: bool,
     /// Once the trial replica has passed, the replicas are replaced together, up to their [`capacity`].

@@ -22,7 +22,29 @@ pub fn replicas_before(service: &ObservedService) -> Option<u64> {
 
 /// Returns the definition that stops a service. `None` if it is stopped already.
 pub fn stop(service: &ObservedService) -> Option<ServiceSpec> {
-    (!is_stopped(service)).then(|| without_replicas(service.spec.clone()))
+    let is_done = is_stopped(service) && !service.labels.contains_key(labels::STOPPED_FOR_UPDATE);
+    (!is_done).then(|| without_replicas(before_update(service.spec.clone())))
+}
+
+/// Does the same as [`stop`] for an update. The service counts as failed until that has started it again.
+#[doc(hidden)]
+pub fn stop_for_update(service: &ObservedService) -> Option<ServiceSpec> {
+    let mut spec = (!is_stopped(service)).then(|| without_replicas(service.spec.clone()))?;
+    let own = spec.labels.get_or_insert_default();
+    own.insert(labels::STOPPED_FOR_UPDATE.to_owned(), "true".to_owned());
+    Some(spec)
+}
+
+/// Returns whether a definition is one of [`stop_for_update`].
+#[doc(hidden)]
+pub fn is_for_update(spec: &ServiceSpec) -> bool {
+    (spec.labels.as_ref()).is_some_and(|own| own.contains_key(labels::STOPPED_FOR_UPDATE))
+}
+
+/// Returns a definition without the changes of [`stop_for_update`].
+#[doc(hidden)]
+pub fn before_update(spec: ServiceSpec) -> ServiceSpec {
+    if is_for_update(&spec) { resume(spec) } else { spec }
 }
 
 /// Returns a stopped service as it would be after a start. `None` if it is not stopped.
@@ -31,6 +53,7 @@ pub(super) fn resumed(service: &ObservedService) -> Option<ObservedService> {
     resumed.spec = resume(resumed.spec);
     resumed.replicas = service.replicas.and(replicas_before(service));
     resumed.labels.remove(labels::STOPPED);
+    resumed.labels.remove(labels::STOPPED_FOR_UPDATE);
     Some(resumed)
 }
 
@@ -51,7 +74,11 @@ pub(super) fn without_replicas(mut spec: ServiceSpec) -> ServiceSpec {
 
 /// Returns a definition without the changes of [`stop`].
 pub fn resume(mut spec: ServiceSpec) -> ServiceSpec {
-    if let Some(before) = spec.labels.as_mut().and_then(|own| own.remove(labels::STOPPED)) {
+    let before = spec.labels.as_mut().and_then(|own| {
+        own.remove(labels::STOPPED_FOR_UPDATE);
+        own.remove(labels::STOPPED)
+    });
+    if let Some(before) = before {
         match replicas(&mut spec) {
             Some(replicas) if replicas.unwrap_or(0) == 0 => *replicas = before.parse().ok(),
             Some(_) => {}

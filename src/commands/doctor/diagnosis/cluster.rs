@@ -183,6 +183,7 @@ fn of_service(examined: &Examination, state: &ClusterState, service: &ObservedSe
         // Replicas that start for the first time are on their way.
         Fault::Lacking if verdict.reason.is_none() && !verdict.is_half_updated() => return None,
         Fault::Unserved(_) | Fault::Lacking => finding(format!("it {verdict}"), logs()),
+        Fault::StoppedForUpdate => finding(format!("it {verdict}"), up()),
         Fault::Crashing(task) => finding(format!("a replica keeps failing: {}", reason(task)), logs()),
         Fault::Stuck(task) => {
             let why = match task.state {

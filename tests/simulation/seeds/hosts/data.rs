@@ -8,6 +8,7 @@ mod image_stores;
 mod markers;
 mod removals;
 mod session;
+mod slow_stops;
 mod status;
 mod unattended;
 
@@ -109,6 +110,11 @@ async fn run_steps(seed: u64, scenario: DataScenario, start: &Start) -> Report<D
         if session.run(step).await == Ending::Hung {
             violations.push((Invariant::Ends, format!("{step:?}")));
         }
+    }
+    // After a partition, Swarm alone starts the next replica.
+    if !pool.injected().contains(&hoist_simulated_engine::Fault::Partition) {
+        let written = pool.with(|state| state.second_writers());
+        violations.extend(written.into_iter().map(|source| (Invariant::OneWriter, source)));
     }
     let (after_faults, project) = (Start::of(&session.machines, session.state.path()), session.project());
     let way_on = if random.bool() { Step::Restore } else { Step::StartEmpty };

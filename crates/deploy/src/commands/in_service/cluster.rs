@@ -6,8 +6,7 @@ use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
 use crate::steps::{previous_version, services};
-use crate::wait::condition::none_stopping;
-use crate::wait::swarm_update;
+use crate::wait::{old_replicas, swarm_update};
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{labels, models};
 use hoist_plan::operations::in_service::state;
@@ -91,7 +90,7 @@ pub(super) async fn resume(context: &StepContext, service: &str, id: &str) -> Re
     // Within this time, the cluster starts the update if it has replicas left to replace.
     context.pause(Duration::from_secs(1)).await?;
     swarm_update::finished(context, service, id).await?;
-    context.wait_for_tasks(service, none_stopping(id)).await?;
+    old_replicas::after_update(context, service, id).await?;
     context.report_progress(
         service,
         ServiceProgress::Running {

@@ -13,7 +13,7 @@ use hoist_engine::error::unless_missing;
 use hoist_engine::models::TaskSpecRestartPolicyConditionEnum as Condition;
 use hoist_engine::observation::{ObservedContainer, ObservedService, ObservedTask, TaskState};
 use hoist_plan::swarm::replicas::{self, Replicas};
-use hoist_plan::swarm::stopped;
+use hoist_plan::swarm::{slow_stop, stopped};
 use hoist_plan::{Readiness, ServicePlan};
 
 /// The combined state of a service's replicas.
@@ -83,7 +83,15 @@ pub(super) async fn restart(targets: &Targets, service: &str, timeout: Option<Du
         return Ok(());
     }
     let ending = ending_replicas(targets, service);
-    if targets.is_partial() {
+    let tasks = targets.context.manager()?.tasks_of(&[&found.id]).await?;
+    let running = Vec::from_iter(tasks.iter().filter(|task| task.state == TaskState::Running));
+    // An update would stop all replicas at once.
+    let keeps_turns = (state == ReplicasState::Running && replaces_ended_replicas(found))
+        && (running.len() == ending.len() && !slow_stop::is_one_batch(&found.spec, running.len()))
+        && slow_stop::is_needed(&targets.context.project, service, &found.spec, &running);
+    if targets.is_partial() || keeps_turns {
+        // The container of a task does not have its grace period.
+        let timeout = timeout.or(running.iter().map(|task| slow_stop::grace(task)).max());
         return replace_one_by_one(targets, service, found, timeout).await;
     }
     stop_timeout::during(

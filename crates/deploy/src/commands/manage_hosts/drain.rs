@@ -98,6 +98,7 @@ impl Planner for Drain<'_> {
             .iter()
             .zip(planned.add_drains(session, observed, &hosts, true).await?)
         {
+            planned.outages.extend(effects.lasting_outages(host));
             let node = ObservedNode::of_host(&pool.nodes, host);
             planned.sequence.extend(node.map(|node| (node.clone(), effects)));
         }

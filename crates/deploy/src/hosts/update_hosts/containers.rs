@@ -16,18 +16,42 @@ use hoist_hosts::Host;
 /// Time within which a host that is back in its cluster can join the networks of its containers.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Returns the running replicas that are no tasks and always restart. Ignores engines that do not
-/// answer, because their turn reports them.
-pub(super) async fn lasting(hosts: &[&Host], pool: &Pool) -> Vec<ObservedContainer> {
+/// Returns the running replicas that are no tasks and always restart.
+///
+/// # Errors
+///
+/// An engine runs, but does not list them. One that does not answer at all may need the restart, so it only gets a
+/// warning.
+pub(super) async fn lasting(
+    hosts: &[&Host],
+    pool: &Pool,
+    operator: &Operator,
+) -> Result<Vec<ObservedContainer>, EngineError> {
     let mut all = Vec::new();
     for engine in hosts.iter().filter_map(|host| pool.engines.hosts.get(&host.name)) {
         let engine = engine.with_timeout(ANSWER_LIMIT);
-        let mut own = engine.containers(&[labels::PROJECT]).await.unwrap_or_default();
-        own.retain(|found| found.state == "running" && !found.labels.contains_key(labels::TASK) && !found.is_one_off());
-        all.extend(engine.with_definitions(own).await.unwrap_or_default());
+        let listing = async {
+            let mut own = engine.containers(&[labels::PROJECT]).await?;
+            own.retain(|found| {
+                found.state == "running" && !found.labels.contains_key(labels::TASK) && !found.is_one_off()
+            });
+            engine.with_definitions(own).await
+        };
+        match listing.await {
+            Ok(own) => all.extend(own),
+            Err(error) if error.is_unreachable() => operator.events.warn_with(
+                format!(
+                    "containers on `{}` may stay stopped after its restart: {}",
+                    engine.name,
+                    cause_chain(&error)
+                ),
+                "run `hoist up` for their projects afterwards",
+            ),
+            Err(error) => return Err(error),
+        }
     }
     all.retain(ObservedContainer::always_restarts);
-    all
+    Ok(all)
 }
 
 /// Starts those that their engine has not started. It tries only once, and may be too early for an

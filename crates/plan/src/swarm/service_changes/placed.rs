@@ -201,6 +201,7 @@ impl<'a> PlacedService<'a> {
         if let Some(reason) = &change {
             if self.running.is_none() || planned.force || comparison::replaces_replicas(&reason.differences) {
                 crate::swarm::service_spec::drop_image_check(builder.project(), self.service, &mut planned.spec);
+                planned.release.replaces = true;
                 planned.release.quick_checks = quick_checks::are_wanted(self.service)
                     && engine_versions::know_start_interval(builder, self.service);
             } else if let Some(running) = self.running {
