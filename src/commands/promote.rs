@@ -54,6 +54,9 @@ pub async fn promote(arguments: PromoteArguments, settings: &Settings, output: &
             Stream::Stdout,
             &plan::render(&promotion.dry_run(&project, &reader).await?),
         );
+        if to.strict {
+            promotion.check_builds()?;
+        }
         if to.dry_run {
             return Ok(());
         }

@@ -15,6 +15,8 @@ pub mod placeholders;
 mod ports;
 mod replicas;
 pub mod requirements;
+#[doc(hidden)]
+pub mod sibling_ports;
 mod subnets;
 mod volume_drivers;
 

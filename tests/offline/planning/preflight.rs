@@ -371,3 +371,15 @@ fn port_of_another_project_is_refused_with_its_service() {
     observed.ingress.published.remove(0);
     up(&project(text), &observed);
 }
+
+#[test]
+fn one_port_of_a_replica_gets_only_one_host_port() {
+    let file =
+        |more| format!("services: {{web: {{image: a, {more}, ports: ['8400:8000', '8401:8000', '8402:8000/udp']}}}}");
+    let found = errors(&file("deploy: {endpoint_mode: dnsrr}"), &cluster(1));
+    assert!(
+        found.len() == 1 && found[0].contains("port 8000 on two ports"),
+        "{found:?}"
+    );
+    up(&project(&file("x-runtime: container")), &cluster(1));
+}

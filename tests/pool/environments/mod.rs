@@ -34,8 +34,11 @@ fn staging_shares_the_pool_of_production() {
             ("data", staging::fixed_volumes_and_paths_are_refused),
             ("promote", promotion::promoted_images_stay),
             ("down", staging::removal_leaves_production_alone),
+            ("arguments", promotion::other_build_arguments_are_named),
+            ("ports", staging::inherited_ports_and_names_are_refused),
             ("command", secrets::command_runs_once_and_only_to_deploy),
             ("sops", secrets::encrypted_files_deploy_and_rotate),
+            ("values", secrets::decrypted_values_arrive_as_they_are),
             ("forward", forward::psql_follows_the_database),
         ],
     );
@@ -52,8 +55,11 @@ fn staging_shares_one_engine_with_production() {
             ("promote", promotion::promoted_images_stay),
             ("damaged", promotion::unreadable_revision_is_named),
             ("down", staging::removal_leaves_production_alone),
+            ("arguments", promotion::other_build_arguments_are_named),
+            ("ports", staging::inherited_ports_and_names_are_refused),
             ("command", secrets::command_runs_once_and_only_to_deploy),
             ("sops", secrets::encrypted_files_deploy_and_rotate),
+            ("values", secrets::decrypted_values_arrive_as_they_are),
             ("forward", forward::psql_follows_the_database),
         ],
     );

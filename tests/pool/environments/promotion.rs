@@ -3,6 +3,7 @@
 use hoist_test_support::{Project, docker, inside};
 
 use super::{edit, hosts, is_on_pool, ok, production, run, says, set_version};
+use crate::everyday::terminal::Terminal;
 
 #[track_caller]
 fn runs(project: &Project, version: &str) {
@@ -62,6 +63,30 @@ pub fn promoted_images_stay(project: &Project) {
     assert_eq!(ok(project, "exec web cat /version"), "2");
     ok(project, "up");
     runs(project, "2");
+}
+
+pub fn other_build_arguments_are_named(project: &Project) {
+    let before = ok(project, "exec web cat /version");
+    set_version(project, "4");
+    project.write(
+        "compose.staging.yaml",
+        "services: {web: {build: {context: ., args: {API: marlin}}}}",
+    );
+    ok(project, "--env staging up --build");
+    let plan = says(project, "promote staging --dry-run", &["in the argument `API`"]);
+    assert!(!plan.contains("marlin"));
+    run(project, "--strict promote staging").fails(12, &["`API`"]);
+    let mut terminal = Terminal::start(project.command(&["promote", "staging"]));
+    terminal.shows("Promote these images anyway?").answer("n").exits(130);
+    runs(project, &before);
+
+    // Without its records, Hoist cannot know the sources of an image.
+    std::fs::remove_dir_all(project.state().join("hoist/builds-1")).unwrap();
+    set_version(project, "5");
+    says(project, "--env staging up", &["may be older than its build context"]);
+    ok(project, "--env staging build web");
+    assert!(!says(project, "--env staging plan", &[]).contains("may be older"));
+    ok(project, "--env staging down --volumes");
 }
 
 /// On one engine, where revisions are files.

@@ -210,3 +210,72 @@ secrets: {text: {file: db.txt}, yaml: {file: db.yaml}, env: {environment: FISH}}
             && !labels.contains("tuna")
     );
 }
+
+pub fn decrypted_values_arrive_as_they_are(project: &Project) {
+    start_anew(
+        project,
+        "
+services:
+  a: {image: busybox, init: true, command: sleep 1d, env_file: [values.yaml, {path: raw.json, format: raw}, set.env]}",
+    );
+    let encrypt = "sops --encrypt --in-place --age $(age-keygen -y ../key)";
+    let write = |file: &str, text: &str| {
+        project.write(file, text);
+        shell(project, &format!("{encrypt} {file}"));
+    };
+    write(
+        "values.yaml",
+        "HASH: 'one #two'\nDOLLARS: pa$$word\nLINES: |\n  first\n  second\nNUMBER: 5\n",
+    );
+    write("raw.json", r#"{"RAW": "a \"b\" \\n"}"#);
+    // The value is a word of the Compose file.
+    write("set.env", "WORD=busybox\n");
+    shell(
+        project,
+        r#"SOPS_AGE_KEY_FILE=../key sops set set.env '["SET"]' '"one #two"'"#,
+    );
+    says(project, "up", &["`SET` in set.env gets another value"]);
+    assert_eq!(
+        project.hoist(&[
+            "exec",
+            "a",
+            "sh",
+            "-c",
+            r#"printf '%s|' "$HASH" "$DOLLARS" "$LINES" "$NUMBER" "$RAW""#
+        ]),
+        "one #two|pa$$word|first\nsecond\n|5|a \"b\" \\n|"
+    );
+    write("set.env", "WORD=command\n");
+    for words in ["up", "diff 1 2 --show-values"] {
+        let shown = says(project, words, &["WORD"]);
+        let mut lines = shown.lines().filter(|line| line.contains("WORD"));
+        assert!(
+            lines.all(|line| !line.contains("busybox") && !line.contains("command")),
+            "{shown}"
+        );
+    }
+    write("values.yaml", "NESTED: {KEY: 1}");
+    run(project, "up").fails(9, &["`NESTED` has a list or a mapping"]);
+
+    // The command of the guide.
+    let guide = include_str!("../../../docs/guides/keep-secrets.md");
+    let command = guide.lines().find(|line| line.contains("--unencrypted-regex")).unwrap();
+    project.write(
+        ".env",
+        "JWT_SECRET=marlin\nDATABASE_URL=pg://me:marlin@db\nWEB_PORT=80\n",
+    );
+    shell(
+        project,
+        &format!("export SOPS_AGE_RECIPIENTS=$(age-keygen -y ../key); {command}"),
+    );
+    let encrypted = read(project, ".env");
+    assert!(!encrypted.contains("marlin"));
+    project.write(".env", &encrypted.replace("WEB_PORT=80", "WEB_PORT=81"));
+    edit(
+        project,
+        "env_file: [values.yaml, ",
+        "environment: [JWT_SECRET, WEB_PORT], env_file: [",
+    );
+    says(project, "run --rm a env", &["JWT_SECRET=marlin", "WEB_PORT=81"]);
+    project.write(".env", "");
+}

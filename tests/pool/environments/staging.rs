@@ -95,6 +95,30 @@ pub fn fixed_volumes_and_paths_are_refused(project: &Project) {
     assert_eq!(ok(project, "exec web cat /data/migrated"), "1\n1");
 }
 
+pub fn inherited_ports_and_names_are_refused(project: &Project) {
+    let before = read(project, "compose.yaml");
+    edit(project, "    pre_start:", "    ports: ['18400:8000']\n    pre_start:");
+    if is_on_pool(project) {
+        edit(project, ".test}", ".test, redirect_from: [www.live.test]}");
+    }
+    ok(project, "up");
+    project.write("compose.staging.yaml", "services: {web: {ports: ['18401:8000']}}");
+    run(project, "--env staging up").fails(12, &["port 18400", "`ports: !override`"]);
+    project.write(
+        "compose.staging.yaml",
+        "services: {web: {ports: !override ['18401:8000']}}",
+    );
+    if is_on_pool(project) {
+        run(project, "--env staging plan").fails(12, &["`redirect_from: !reset []`"]);
+        let own = "ports: !override ['18401:8000'], x-ingress: {redirect_from: !reset []}";
+        project.write("compose.staging.yaml", &format!("services: {{web: {{{own}}}}}"));
+    }
+    ok(project, "--env staging plan");
+    std::fs::remove_file(project.path("compose.staging.yaml")).unwrap();
+    project.compose(&before);
+    ok(project, "up");
+}
+
 pub fn removal_leaves_production_alone(project: &Project) {
     let hosts = project.hosts().len();
     if is_on_pool(project) {

@@ -1,5 +1,7 @@
 //! Runs `promote`: deploys a file with the images that another environment runs.
 
+mod builds;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -26,6 +28,8 @@ pub struct Promote {
     intent: Intent,
     words: String,
     notes: Vec<String>,
+    /// Names the images that the files of TO would build otherwise, and whether TO runs each already.
+    other_builds: Vec<(String, bool)>,
     /// Keeps the connections to the hosts that have the images.
     source: Pool,
 }
@@ -77,6 +81,7 @@ impl Promote {
                     "the images are those of revision {} of `{}`",
                     last.number, from.name
                 )],
+                other_builds: Vec::new(),
                 source,
             };
             // The pipeline may still repair a pool that does not answer.
@@ -87,6 +92,10 @@ impl Promote {
             own.choose(&revisions::load(from, &last)?, &last.applied.services, to, &present)
                 .await
                 .map_err(|what| refuse(&what))?;
+            // Unlike `load`, this keeps the builds. Their paths are those of the machine that has deployed them.
+            let mut deployed = revisions::of_text(from, last.applied.project.clone(), last.number)?;
+            deployed.directory = last.directory.clone().into();
+            own.compare_builds(&deployed, to, &present);
             own.keep_others(from, to, &present)
                 .map_err(|missing| failure.unwrap_or(missing))?;
             Ok(own)
@@ -138,6 +147,23 @@ impl Promote {
         Ok(())
     }
 
+    /// Finds the chosen images that `to` would build otherwise.
+    fn compare_builds(&mut self, from: &Project, to: &Project, present: &Services) {
+        for PromotedImage { exact, service, .. } in self.images.0.values() {
+            let differences = builds::differences((from, &from.services[service]), (to, &to.services[service]));
+            if !differences.is_empty() {
+                let message = format!(
+                    "the image of `{service}` is built for `{}`, and differs from a build for `{}` in {}",
+                    from.name,
+                    to.name,
+                    differences.join(", ")
+                );
+                let runs_already = image_of(present, service).as_ref() == Some(exact);
+                self.other_builds.push((message, runs_already));
+            }
+        }
+    }
+
     /// Containers and Swarm services have other names for one image.
     async fn is_same(&self, one: &ImageName, other: &ImageName) -> bool {
         for (host, id) in promotion::sources(&self.source.engines, one).await.into_values() {
@@ -179,6 +205,19 @@ impl Promote {
         Ok(())
     }
 
+    /// Fails if an image has other build settings than the files of TO.
+    #[doc(hidden)]
+    pub fn check_builds(&self) -> Result<(), DeployError> {
+        let all = Vec::from_iter(self.other_builds.iter().map(|(message, _)| message.as_str()));
+        if all.is_empty() {
+            return Ok(());
+        }
+        Err(DeployError::Environment {
+            message: all.join("; "),
+            hint: "give both environments the same `build`, and pass what differs in `environment`".to_owned(),
+        })
+    }
+
     /// Returns what [`Self::run`] would do.
     pub fn dry_run<'a>(
         &'a self,
@@ -187,7 +226,9 @@ impl Promote {
     ) -> LocalBoxFuture<'a, Result<Plan, DeployError>> {
         Box::pin(async move {
             let mut plan = pipeline::dry_run(to, operator, self, &mut Plan::default()).await?.plan;
-            plan.notes.extend(self.notes.iter().cloned().map(Note::of));
+            let builds = self.other_builds.iter().map(|(message, _)| message);
+            plan.notes
+                .extend(self.notes.iter().chain(builds).cloned().map(Note::of));
             Ok(plan)
         })
     }
@@ -197,7 +238,14 @@ impl Promote {
         to: &'a Arc<Project>,
         operator: &'a Operator,
     ) -> LocalBoxFuture<'a, Result<(), DeployError>> {
-        Box::pin(Command::new(to, operator, Some("promote"), &self.words).change(self))
+        Box::pin(async move {
+            let new = self.other_builds.iter().filter(|(_, runs_already)| !runs_already);
+            let warnings = Vec::from_iter(new.map(|(message, _)| message.clone()));
+            (operator.confirm(&warnings, "Promote these images anyway?", "the promotion")).await?;
+            Command::new(to, operator, Some("promote"), &self.words)
+                .change(self)
+                .await
+        })
     }
 
     fn up(&self) -> FromFile<'_> {

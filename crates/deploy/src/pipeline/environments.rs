@@ -1,4 +1,4 @@
-//! Keeps an environment from changing a shared pool, and from using the data of another environment.
+//! Keeps an environment from changing a shared pool, and from using the data or ports of another environment.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use hoist_engine::observation::ObservedService;
 use hoist_engine::{Observation, labels};
 use hoist_plan::data::siblings::{self, Usage};
 use hoist_plan::ingress::ClaimedRoute;
+use hoist_plan::preflight::sibling_ports;
 use hoist_plan::{Intent, Note};
 
 const CHANGE_HOSTS: &str = "an environment leaves the hosts of a shared pool alone; `hoist hosts up` changes them";
@@ -106,11 +107,18 @@ pub(super) fn note(project: &Project) -> Option<Note> {
     )))
 }
 
-/// Fails if the command would begin to share data with another environment.
-pub(super) async fn check_data(session: &Session, observed: &Observation, intent: &Intent) -> Result<(), DeployError> {
+/// Fails if the command would begin to share data or a port with another environment.
+pub(super) async fn check_sharing(
+    session: &Session,
+    observed: &Observation,
+    intent: &Intent,
+) -> Result<(), DeployError> {
     let (project, engines) = (&*session.project, &session.pool.engines);
     let wanted = siblings::fixed_mounts(project, intent);
-    if wanted.is_empty() {
+    let mut ports = sibling_ports::wanted(project, intent);
+    // A one-off container publishes no port of its service, unless it is asked to.
+    ports.retain(|_| !intent.has(|options| options.one_off.is_some()));
+    if wanted.is_empty() && ports.is_empty() {
         return Ok(());
     }
     let hosts = engines
@@ -121,10 +129,11 @@ pub(super) async fn check_data(session: &Session, observed: &Observation, intent
         .await?
         .concat();
     let records = match &engines.manager {
-        Some(manager) => manager.data_records(None).await?,
-        None => Vec::new(),
+        Some(manager) if !wanted.is_empty() => manager.data_records(None).await?,
+        _ => Vec::new(),
     };
-    match Usage::all(observed, &containers, &records).conflict(project, &wanted) {
+    let of_data = Usage::all(observed, &containers, &records).conflict(project, &wanted);
+    match of_data.or_else(|| sibling_ports::conflict(project, &ports, observed, &containers)) {
         None => Ok(()),
         Some((message, hint)) => Err(DeployError::Environment { message, hint }),
     }

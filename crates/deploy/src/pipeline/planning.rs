@@ -77,7 +77,7 @@ impl Command<'_> {
     ) -> Result<Planned<P::Sequence>, DeployError> {
         let volumes = match planner.intent() {
             Some(intent) => {
-                Box::pin(super::environments::check_data(session, observed, intent)).await?;
+                Box::pin(super::environments::check_sharing(session, observed, intent)).await?;
                 Box::pin(VolumeChanges::plan(session, observed, intent)).await?
             }
             None => VolumeChanges::default(),

@@ -5,6 +5,7 @@ use crate::builders::deployed;
 use crate::builders::inputs;
 use crate::state::built_from;
 use hoist_compose::Service;
+use hoist_engine::error::Logged;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{ImageName, Observation, labels};
 use hoist_plan::operations::revision::Applied;
@@ -34,18 +35,43 @@ impl Session {
 
     /// Returns whether the image of a service has the present inputs of its build, if that is known.
     async fn is_current(&self, service: &Service, observed: &Observation) -> Option<bool> {
-        let (image, build) = (
-            images::name(&self.project, service),
-            inputs::settings(&self.project, service)?,
-        );
-        let (name, found) = match self.builders.of(&image).and_then(|builds| builds.parts.first()) {
-            Some(part) => (&part.name, &part.built.as_ref()?.id),
-            None => (
-                &image,
-                &images::at_builder(observed, Some(&self.builder.as_ref()?.name), &image)?.id,
-            ),
+        let (name, id) = self.built(service, observed)?;
+        built_from::is_current(&self.operator, &name, id, &inputs::settings(&self.project, service)?).await
+    }
+
+    /// Returns the name and the id that the image of a service has on its builder.
+    fn built<'a>(&'a self, service: &Service, observed: &'a Observation) -> Option<(ImageName, &'a str)> {
+        let image = images::name(&self.project, service);
+        match self.builders.of(&image).and_then(|builds| builds.parts.first()) {
+            Some(part) => Some((part.name.clone(), &part.built.as_ref()?.id)),
+            None => {
+                let found = images::at_builder(observed, Some(&self.builder.as_ref()?.name), &image)?;
+                Some((image, &found.id))
+            }
+        }
+    }
+
+    /// Returns whether an image exists, and nothing tells which sources it has: another program has built it, or
+    /// Hoist with another state directory.
+    async fn is_of_unknown_sources(&self, service: &Service, observed: &Observation) -> bool {
+        let Some((name, id)) = self.built(service, observed) else {
+            return false;
         };
-        built_from::is_current(&self.operator, name, found, &build).await
+        let has_sources = service.build.as_ref().is_some_and(|build| build.context.is_dir());
+        if !has_sources || service.pull_policy.is_some() || built_from::is_own(&self.operator, &name, id) {
+            return false;
+        }
+        let alias = observed.builds.get(&images::name(&self.project, service));
+        let alias = alias.and_then(|build| build.exact.as_ref()).map(ImageName::as_str);
+        let is_deployed = async {
+            let (last, sources) = self.revisions().last_with_sources().await.logged()??;
+            let builds = deployed::builds(&self.project, &last.applied)?;
+            builds
+                .iter()
+                .find(|one| one.exact == id || Some(one.exact.as_str()) == alias)?;
+            Some(deployed::sources_digest(&self.project, &self.operator, &builds).await? == sources)
+        };
+        is_deployed.await != Some(true)
     }
 
     /// Returns [`labels::REVISION_SOURCES`] for a new revision. Unless this machine has built what runs
@@ -95,11 +121,16 @@ impl Session {
                     self.promotion.is_none() && (service.build.is_some() || service.pull_policy.is_some());
                 may_surprise.then(|| format!("image `{image}` stays as it was promoted"))
             } else if service.build.is_some() {
-                (!is_built && !options.no_build && self.is_current(service, observed).await == Some(false)).then(|| {
-                    format!(
-                        "image `{image}` is older than its build context; use `--build`, or run `hoist build {name}`"
-                    )
-                })
+                let age = if is_built || options.no_build {
+                    None
+                } else {
+                    match self.is_current(service, observed).await {
+                        Some(is_current) => (!is_current).then_some("is older than its build context"),
+                        None => (self.is_of_unknown_sources(service, observed).await)
+                            .then_some("may be older than its build context, since Hoist has no record of its build"),
+                    }
+                };
+                age.map(|age| format!("image `{image}` {age}; use `--build`, or run `hoist build {name}`"))
             } else if let Some(found) = observed.services.iter().find(is_own) {
                 let is_replaced = observed.pulled.contains_key(&image) || plan.images().contains(&image);
                 (!is_replaced && self.has_newer_image(found, &image, observed).await).then(|| {

@@ -37,11 +37,15 @@ pub(super) fn clashes(claims: &[Claim]) -> Vec<IngressError> {
                 None => drop(taken.insert(key, claim)),
                 // During a rolling upgrade both services serve the route.
                 Some(by) if by.is_of_one_upgrade_with(claim) => {}
-                Some(by) => errors.push(IngressError::Clash {
-                    what: describe_route(route, host),
-                    one: named(by),
-                    other: named(claim),
-                }),
+                Some(by) => {
+                    let (what, one, other) = (describe_route(route, host), named(by), named(claim));
+                    let mut both = by.routes.iter().chain([route]);
+                    errors.push(if both.any(|own| own.options.redirect_from.contains(host)) {
+                        IngressError::RedirectClash { what, one, other }
+                    } else {
+                        IngressError::Clash { what, one, other }
+                    });
+                }
             }
         }
     }

@@ -84,7 +84,7 @@ pub(crate) fn check(builder: &PlanBuilder<'_>, cluster: &Cluster) -> Result<(), 
 
 /// Recognizes a conflict that an upgrade from one service of the file to another resolves.
 fn explain(error: IngressError, claims: &[Claim], builder: &PlanBuilder<'_>) -> IngressError {
-    let IngressError::Clash { what, one, other } = &error else {
+    let (IngressError::Clash { what, one, other } | IngressError::RedirectClash { what, one, other }) = &error else {
         return error;
     };
     let own = |claim: &&Claim| {

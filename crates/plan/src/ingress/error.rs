@@ -12,6 +12,10 @@ pub enum IngressError {
         one: String,
         other: String,
     },
+    /// The same for a name that one of them has in `redirect_from`.
+    #[doc(hidden)]
+    #[error("`x-ingress`: {what} is claimed by {one} and by {other}")]
+    RedirectClash { what: String, one: String, other: String },
     /// A new service claims the route of a running one of the same project.
     #[error("`x-ingress`: {what} is claimed by the running service `{old}` and by the new service `{new}`")]
     Successor { what: String, old: String, new: String },
@@ -75,6 +79,7 @@ impl IngressError {
             | IngressError::ChallengePort { service, .. }
             | IngressError::Containers { service, .. } => Some(service),
             IngressError::Clash { .. }
+            | IngressError::RedirectClash { .. }
             | IngressError::Mixed { .. }
             | IngressError::NoController { .. }
             | IngressError::ControllerNotBuilt { .. }
@@ -95,6 +100,11 @@ impl IngressError {
             IngressError::Clash { .. } => {
                 "change `host`, `path` or `listen` of one service, or use `--remove-orphans` if one of the services is \
                  no longer in the file"
+                    .into()
+            }
+            IngressError::RedirectClash { .. } => {
+                "remove the name from `redirect_from` of one service; an environment inherits that key unless its file \
+                 has `redirect_from: !reset []`"
                     .into()
             }
             IngressError::Successor { old, new, .. } => format!(

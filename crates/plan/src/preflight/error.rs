@@ -111,6 +111,15 @@ pub enum PreflightError {
         /// Name in the cluster.
         by: String,
     },
+    /// The engine binds only the last host port of a replica's port.
+    #[doc(hidden)]
+    #[error("service `{service}` cannot publish its port {target} on two ports of its host: Swarm keeps only the last")]
+    TargetTwice {
+        service: String,
+        /// Index in the service's `ports`.
+        index: usize,
+        target: u16,
+    },
     /// Ingress routes lead only to Swarm services.
     #[error(
         "service `{service}` cannot have `x-ingress`: it runs as containers, because `{user}` shares its namespaces or volumes"
@@ -219,6 +228,7 @@ impl PreflightError {
             PreflightError::ClusterNeedsIpv4 { key } => format!("networks.{key}.enable_ipv4"),
             PreflightError::LocalNetwork { service, key, .. } => format!("services.{service}.networks.{key}"),
             PreflightError::PortPublished { service, index, .. }
+            | PreflightError::TargetTwice { service, index, .. }
             | PreflightError::PortOfOrphan { service, index, .. } => format!("services.{service}.ports.{index}"),
             PreflightError::SharedWithIngress { service, .. } => format!("services.{service}.x-ingress"),
             PreflightError::NamedReplicas { service, .. } => format!("services.{service}.container_name"),
@@ -280,6 +290,9 @@ impl PreflightError {
                 format!("run `hoist up --remove-orphans` to remove `{orphan}`, or publish another port")
             }
             PreflightError::PortPublished { .. } => "publish another port, or remove the other service".into(),
+            PreflightError::TargetTwice { .. } => "remove one of them, or set `x-runtime: container`; in an \
+                override file, `ports: !override` replaces the inherited ones"
+                .into(),
             PreflightError::SharedWithIngress { .. } => {
                 "publish the service with `ports`, or connect both services with a network or a named volume".into()
             }

@@ -1,4 +1,5 @@
-//! Checks published ports that a Swarm service of another project holds, or an orphan of this one.
+//! Checks published ports that a Swarm service of another project holds, an orphan of this one, or the
+//! service itself.
 //!
 //! `ingress::check` does the same for the ports of ingress routes.
 
@@ -47,7 +48,20 @@ pub(super) fn check(builder: &PlanBuilder<'_>, service: &Service, as_containers:
             port: port.published?,
         })
     });
-    ports.chain(of_orphans).collect()
+    let is_on_host = |port: &Port| !as_containers && service_spec::port_mode(service, port, ipvs) == PortMode::Host;
+    // The engine keeps one binding for each port of a task (*moby, `daemon/cluster/executor`*: `portBindings`).
+    let doubled = service.ports.iter().enumerate().filter_map(|(index, port)| {
+        let is_dropped = |earlier: &Port| {
+            (earlier.target, earlier.protocol) == (port.target, port.protocol) && earlier.published != port.published
+        };
+        let mut earlier = service.ports[..index].iter().filter(|earlier| is_on_host(earlier));
+        (is_on_host(port) && earlier.any(is_dropped)).then(|| PreflightError::TargetTwice {
+            service: service.name.clone(),
+            index,
+            target: port.target,
+        })
+    });
+    ports.chain(of_orphans).chain(doubled).collect()
 }
 
 /// Returns an orphan that stays, and leaves a service too few hosts with a free port.

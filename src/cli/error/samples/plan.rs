@@ -233,6 +233,11 @@ pub fn preflight() -> Vec<Sample> {
             protocol: "tcp",
             by: "blog_site".into()
         },
+        TargetTwice {
+            service: "web".into(),
+            index: 1,
+            target: 8000
+        },
         SharedWithIngress {
             service: "web".into(),
             user: "log".into()
@@ -313,6 +318,11 @@ pub fn ingress() -> Vec<Sample> {
             other: blog()
         } | Clash {
             what: "port 5432".into(),
+            one: web(),
+            other: blog()
+        },
+        RedirectClash {
+            what: "`http://www.example.org`".into(),
             one: web(),
             other: blog()
         },
