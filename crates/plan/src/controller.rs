@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use self::change::ControllerPlan;
 pub(crate) use self::change::{after_removals, settle};
 #[doc(hidden)]
-pub use self::problems::{of_missed, problems, stall};
+pub use self::problems::{of_missed, of_records, problems, stall};
 use crate::ingress::{Claim, automatic, secret_reference};
 use crate::problem::{Problem, Severity};
 use crate::resources::kept_images;

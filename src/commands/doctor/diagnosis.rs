@@ -177,6 +177,7 @@ pub fn diagnose(examined: &Examination) -> Vec<Finding> {
     for (check, all) in [
         (Check::Host, &examined.kernel_notes),
         (Check::Ingress, &examined.address_problems),
+        (Check::Ingress, &examined.record_problems),
     ] {
         findings.extend(
             all.iter()

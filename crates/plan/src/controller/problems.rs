@@ -75,29 +75,10 @@ pub fn of_missed(job: &str, missed: &Missed, is_only_scheduled: bool) -> Problem
     )
 }
 
-/// Returns the problems of the controller, of its DNS records and alerts, and of the last snapshots.
-pub fn problems(project: &Project, observed: &Observation) -> Vec<Problem> {
+/// Returns the problems of the DNS records of a project's routes.
+#[doc(hidden)]
+pub fn of_records(observed: &Observation) -> Vec<Problem> {
     let (own, mut all) = (&observed.unattended, Vec::new());
-    if let Some(problem) = crash(observed) {
-        all.push(problem);
-    } else if (observed.services.iter().any(|found| Definition::of(found).is_some()) || !own.receivers.is_empty())
-        && !controller::runs(&observed.ingress)
-    {
-        all.push(controller::missing(
-            observed.nodes(),
-            "there are no scheduled runs and no alerts",
-        ));
-    } else {
-        all.extend(stall(&observed.services, &own.states, observed.nodes(), own.now));
-    }
-    if own.receivers.is_empty() && project.notify != Default::default() && observed.target().is_cluster() {
-        all.push(Problem::new(
-            Severity::Warning,
-            "pool",
-            "the pool lacks the file's receivers of alerts or metrics, or its DNS zones",
-            "hoist up",
-        ));
-    }
     let zones = dns::Zone::all(&own.receivers);
     for name in dns::names(
         observed
@@ -121,6 +102,33 @@ pub fn problems(project: &Project, observed: &Observation) -> Vec<Problem> {
         };
         all.push(Problem::new(severity, &name, cause, "hoist up"));
     }
+    all
+}
+
+/// Returns the problems of the controller, of its DNS records and alerts, and of the last snapshots.
+pub fn problems(project: &Project, observed: &Observation) -> Vec<Problem> {
+    let (own, mut all) = (&observed.unattended, Vec::new());
+    if let Some(problem) = crash(observed) {
+        all.push(problem);
+    } else if (observed.services.iter().any(|found| Definition::of(found).is_some()) || !own.receivers.is_empty())
+        && !controller::runs(&observed.ingress)
+    {
+        all.push(controller::missing(
+            observed.nodes(),
+            "there are no scheduled runs and no alerts",
+        ));
+    } else {
+        all.extend(stall(&observed.services, &own.states, observed.nodes(), own.now));
+    }
+    if own.receivers.is_empty() && project.notify != Default::default() && observed.target().is_cluster() {
+        all.push(Problem::new(
+            Severity::Warning,
+            "pool",
+            "the pool lacks the file's receivers of alerts or metrics, or its DNS zones",
+            "hoist up",
+        ));
+    }
+    all.extend(of_records(observed));
     for (name, delivery) in &own.alerts.deliveries {
         let cause = delivery
             .error

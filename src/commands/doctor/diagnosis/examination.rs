@@ -34,6 +34,8 @@ pub struct Examination {
     pub kernel_notes: Vec<hoist_plan::problem::Problem>,
     /// What is wrong with the pool's address.
     pub address_problems: Vec<hoist_plan::problem::Problem>,
+    /// What is wrong with the DNS records of the project's routes.
+    pub record_problems: Vec<hoist_plan::problem::Problem>,
     /// What is wrong with the firewall rules of hosts.
     pub firewall_problems: Vec<hoist_plan::problem::Problem>,
     /// The running containers on overlay networks.

@@ -21,7 +21,6 @@ use hoist_deploy::pool::{self, trust};
 use hoist_deploy::state::paused_for_save;
 use hoist_engine::error::cause_chain;
 use hoist_engine::{Engine, EngineError, Engines, Observation, labels, observe_reachable, routers};
-use hoist_plan::data::LostData;
 use hoist_plan::standing_notes::{no_encryption, no_ipvs};
 
 /// Time limit for a query of an engine, and for a login.
@@ -102,8 +101,11 @@ pub(super) async fn examine(
             Err(cause) => examined.routes_unchecked = Some(cause),
         }
     }
-    match Box::pin(lost_data(project, operator, &survey)).await {
-        Ok(lost) => examined.lost_data = lost,
+    match Box::pin(observe(project, &survey)).await {
+        Ok(observed) => {
+            examined.record_problems = hoist_plan::controller::of_records(&observed);
+            examined.lost_data = lost_data::lost(project, operator, &survey, observed);
+        }
         Err(reason) => examined.data_unchecked = Some(reason),
     }
     let replicas = stream::iter(examined.running_replicas()).map(|replica| inspected(replica, &survey.engines));
@@ -113,12 +115,11 @@ pub(super) async fn examine(
     Ok(examined)
 }
 
-async fn lost_data(project: &Project, operator: &Operator, survey: &pool::PoolSurvey) -> Result<Vec<LostData>, String> {
-    let (observed, _) = match survey.engines.manager {
-        Some(_) => within(observe_reachable(&survey.engines, &project.name)).await?,
-        None => Default::default(),
-    };
-    Ok(lost_data::lost(project, operator, survey, observed))
+async fn observe(project: &Project, survey: &pool::PoolSurvey) -> Result<Observation, String> {
+    match survey.engines.manager {
+        Some(_) => Ok(within(observe_reachable(&survey.engines, &project.name)).await?.0),
+        None => Ok(Observation::default()),
+    }
 }
 
 async fn within<T>(query: impl Future<Output = Result<T, EngineError>>) -> Result<T, String> {

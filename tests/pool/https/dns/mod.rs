@@ -148,6 +148,10 @@ fn foreign_and_locked_names_block_no_other(pool: &Pool) {
         &site.project.run(&["status"]).exits(57).stdout,
         &[foreign, "it has no DNS record"],
     );
+    assert_has(
+        &site.project.run(&["doctor"]).exits(57).stdout,
+        &["it has no DNS record"],
+    );
     assert_has(&dns.records(), &["old.example", "\nnew.shop.test", "\napi.shop.test"]);
     site.until_valid("new.shop.test", 0);
     dns.update("delete www.shop.test CNAME");
