@@ -10,7 +10,8 @@ use tokio::time::Instant;
 use crate::error::StepError;
 use crate::event::{Event, ResourceKind, ResourceProgress};
 use crate::step_context::StepContext;
-use hoist_engine::observation::ObservedContainer;
+use hoist_engine::error::Logged;
+use hoist_engine::observation::{ObservedContainer, ObservedService};
 use hoist_engine::{Engine, EngineError, labels};
 
 /// Interval between two attempts.
@@ -82,22 +83,11 @@ impl RemovableResource<'_> {
     }
 
     /// Returns the users of the resource. All users that this plan removes are already gone.
-    async fn users(self, engine: &Engine) -> Result<Users, EngineError> {
+    async fn users(self, context: &StepContext, engine: &Engine) -> Result<Users, EngineError> {
         let containers = match self {
             RemovableResource::Network { id } => engine.containers_on_network(id).await?,
             RemovableResource::Volume { name } => engine.containers_with_volume(name).await?,
-            // An engine does not know the containers on other hosts, but a manager knows all
-            // services.
-            RemovableResource::ClusterNetwork { id } => {
-                let services = engine.services(&[]).await?;
-                let user = services
-                    .into_iter()
-                    .find(|service| service.networks().any(|network| network == id));
-                return Ok(match user {
-                    Some(service) => Users::Staying(format!("service `{}`", service.name)),
-                    None => Users::Unknown,
-                });
-            }
+            RemovableResource::ClusterNetwork { id } => return users_in_cluster(context, engine, id).await,
         };
         let name = |container: &ObservedContainer| format!("container `{}`", container.name);
         if let Some(user) = containers.iter().find(|container| stays(container)) {
@@ -114,6 +104,54 @@ impl RemovableResource<'_> {
     }
 }
 
+/// Returns the users of a network of the cluster. Swarm itself names only the id of a task.
+async fn users_in_cluster(context: &StepContext, manager: &Engine, id: &str) -> Result<Users, EngineError> {
+    let (services, tasks) = tokio::try_join!(manager.services(&[]), manager.tasks(&[]))?;
+    // After a paused update, only old replicas may have the network.
+    let is_user = |service: &&ObservedService| {
+        let mut own = tasks.iter().filter(|task| task.service_id == service.id);
+        service.networks().any(|network| network == id)
+            || service
+                .update_state
+                .as_deref()
+                .is_some_and(|state| state.ends_with("paused"))
+                && own.any(|task| task.may_run() && !task.is_stopping() && task.joins(id))
+    };
+    if let Some(service) = services.iter().find(is_user) {
+        return Ok(Users::Staying(format!("service `{}`", service.name)));
+    }
+    if tasks
+        .iter()
+        .any(|task| task.may_run() && !task.is_stopping() && task.joins(id))
+    {
+        return Ok(Users::Unknown);
+    }
+    // A container holds the network through a task of its own, which the list lacks.
+    let nodes = manager.nodes().await?;
+    let (mut silent, mut leaving) = (None, None);
+    for node in &nodes {
+        let host = node.host_name();
+        let containers = match context.engine(host) {
+            Ok(engine) if node.ready => engine.containers_on_network(id).await.logged(),
+            _ => None,
+        };
+        let Some(containers) = containers else {
+            silent = Some(host);
+            continue;
+        };
+        let name = |found: &ObservedContainer| format!("container `{}` on {host}", found.name);
+        if let Some(user) = containers.iter().find(|found| stays(found)) {
+            return Ok(Users::Staying(name(user)));
+        }
+        leaving = leaving.or(containers.first().map(name));
+    }
+    Ok(match (leaving, silent) {
+        (Some(user), _) => Users::Leaving(user),
+        (None, Some(host)) => Users::Unseen(host.to_owned()),
+        (None, None) => Users::None { timeout: UNUSED },
+    })
+}
+
 /// The users of a resource that cannot be removed.
 enum Users {
     /// A user that is not about to be removed.
@@ -124,6 +162,8 @@ enum Users {
     None {
         timeout: Duration,
     },
+    /// It can only be on this host, which does not answer.
+    Unseen(String),
     Unknown,
 }
 
@@ -146,7 +186,7 @@ async fn remove(
     };
     report_progress(ResourceProgress::Removing);
     let wait = |user: &str| report_progress(ResourceProgress::InUse { by: user.to_owned() });
-    match remove_once_unused(context, || what.remove(engine), || what.users(engine), wait).await? {
+    match remove_once_unused(context, || what.remove(engine), || what.users(context, engine), wait).await? {
         RemovalOutcome::Removed => report_progress(ResourceProgress::Removed),
         RemovalOutcome::Used(user) => report_progress(ResourceProgress::Kept {
             reason: format!("{user} uses it"),
@@ -227,11 +267,16 @@ where
             Users::None { timeout } if started.elapsed() > timeout.min(context.timeout / 2) => {
                 return Ok(RemovalOutcome::Held);
             }
+            Users::Unseen(host) if started.elapsed() > UNUSED.min(context.timeout / 2) => {
+                return Ok(RemovalOutcome::Used(format!(
+                    "something on {host}, which does not answer,"
+                )));
+            }
             Users::Leaving(user) if user != awaited => {
                 wait(&user);
                 awaited = user;
             }
-            Users::Leaving(_) | Users::None { .. } | Users::Unknown => {}
+            Users::Leaving(_) | Users::None { .. } | Users::Unseen(_) | Users::Unknown => {}
         }
         context.pause(LONG_PAUSE).await?;
     }
