@@ -470,7 +470,7 @@ fn of_step(error: &StepError) -> u8 {
         StepError::NoHost { .. } | StepError::WaitsForData(_) | StepError::NoAddress { .. } => 38,
         StepError::TimedOut { .. } => 39,
         StepError::UpdateStopped { .. } | StepError::RolledBack { .. } | StepError::Cancelled { .. } => 40,
-        StepError::FailsRequests { .. } => 41,
+        StepError::FailsRequests { .. } | StepError::RestoredFails { .. } => 41,
         StepError::PreviousVersionLost { .. } => 12,
         StepError::Ingress(_) => 12,
         StepError::FileConflict { .. } => 9,

@@ -107,6 +107,49 @@ fn only_a_version_that_fails_more_requests_is_rolled_back() {
     });
 }
 
+#[test]
+fn restored_version_that_a_migration_has_broken_is_named() {
+    let migrating = |version| {
+        let File::Services(text) = file(version) else {
+            unreachable!()
+        };
+        File::Services(
+            text.replace("x-ingress", "pre_start: [{command: ['true']}], x-ingress")
+                .leak(),
+        )
+    };
+    without_shop(async |pool, state| {
+        run_all_in(pool, state, &[(migrating(1), Command::Up)]).await;
+        let is_migrated = Cell::new(false);
+        let share = || match running(pool).concat() {
+            all if all.contains("1.2") => {
+                is_migrated.set(true);
+                0.32
+            }
+            _ => f64::from(u8::from(is_migrated.get())),
+        };
+        visiting(pool, share, async {
+            sleep(Duration::from_secs(30)).await;
+            let invocation = Invocation {
+                user: "ann".to_owned(),
+                file: migrating(2),
+                command: Command::Up,
+                waits_for_lock: false,
+            };
+            let Outcome { ending, warnings, .. } = invocation.run(pool, state).await;
+            assert!(
+                matches!(&ending, Ending::Failed(text) if text.contains("fails too") && text.contains("(100.0 %)")),
+                "{ending:?}"
+            );
+            assert!(
+                warnings.concat().contains("have run since: `pre_start[0]` of `web`"),
+                "{warnings:?}"
+            );
+        })
+        .await;
+    });
+}
+
 struct World<'a>(&'a VirtualPool, RefCell<Vec<String>>);
 
 impl Outside for World<'_> {

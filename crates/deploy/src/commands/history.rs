@@ -16,10 +16,11 @@ use hoist_base::difference::confidential::SecretValues;
 use hoist_compose::model::DeployMode;
 use hoist_compose::model::{FileObject, FileReference, FileSource};
 use hoist_compose::{Project, Service};
+use hoist_engine::error::Logged;
 use hoist_engine::{ImageName, labels, observe};
 use hoist_plan::operations::revision::{
     self, AppliedService, DiffSection, Digests, FailedChange, ObjectNames, Obsolete, Redaction, Revision, Side,
-    encrypted,
+    encrypted, hooks,
 };
 use hoist_plan::swarm::runtime::{self, Runtime};
 use hoist_plan::{Intent, Plan};
@@ -335,6 +336,7 @@ async fn former(
     let contents = contents.with_files(&former)?.with_sources(&former, false)?;
     let contents = contents.with_digests(&digest_key::of_project(&former, operator)?);
     warn_of_changed_contents(&former, &contents, revision, operator);
+    warn_of_hooks(project, operator, pool, &revisions, number).await?;
     let restore = intent_of(&former, revision);
     Ok((former, contents, restore))
 }
@@ -380,7 +382,7 @@ fn differences(project: &str, old: Side<'_>, new: Side<'_>) -> Result<Vec<DiffSe
 /// Returns the project as it was last deployed, if that revision exists and can be read.
 pub(crate) async fn last_applied(project: &Project, operator: &Operator, pool: &Pool) -> Option<Project> {
     let kept = Revisions::of(&project.name, operator, &pool.engines).all().await;
-    revisions::load(project, kept.ok()?.last()?).ok()
+    revisions::load(project, kept.logged()?.last()?).logged()
 }
 
 /// Makes configs and secrets refer to the existing objects in the cluster, which still have the
@@ -432,6 +434,35 @@ fn names_of(project: &Project, contents: &Contents) -> (ObjectNames, ObjectNames
         secrets: &contents.secret_digests,
     };
     revision::object_names(project, digests)
+}
+
+/// Warns about the hooks of the versions after a revision.
+async fn warn_of_hooks(
+    project: &Project,
+    operator: &Operator,
+    pool: &Pool,
+    all: &[Revision],
+    number: u64,
+) -> Result<(), DeployError> {
+    let mut versions = Vec::new();
+    for [before, later] in all.array_windows().filter(|[_, later]| later.number > number) {
+        let is_new = |own: &Service| {
+            let version = |revision: &Revision| {
+                let found = revision.applied.services.get(&own.name)?;
+                Some((found.image.clone(), found.hash.clone()))
+            };
+            version(before) != version(later)
+        };
+        let services = revisions::load(project, later).logged().map(|own| own.services);
+        versions.extend(services.into_iter().flat_map(|own| own.into_values()).filter(is_new));
+    }
+    let failed = Revisions::of(&project.name, operator, &pool.engines).failed().await?;
+    // No revision has the file of a failed change. It is most likely the present one.
+    let has_failed = failed.iter().any(|own| all.last().is_none_or(|last| own.at >= last.at));
+    let of_file = project.services.values().filter(|_| has_failed);
+    let messages = [hooks::that_stay(&versions, true), hooks::that_stay(of_file, false)];
+    messages.into_iter().flatten().for_each(|own| operator.events.warn(own));
+    Ok(())
 }
 
 /// Warns about contents that cannot be restored, because their files have changed since.

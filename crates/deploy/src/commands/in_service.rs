@@ -150,6 +150,16 @@ impl Planner for Deciding<'_> {
             // An interrupted run may have restored the services, but not their routes.
             planned.plan.steps.extend(plan::ingress::repair(observed));
         }
+        // Without the file, the last revision has the version of a complete upgrade.
+        let last = if session.project.services.is_empty() && !chosen.is_empty() {
+            history::last_applied(&session.project, &session.operator, &session.pool).await
+        } else {
+            None
+        };
+        let defined = &last.as_ref().unwrap_or(&session.project).services;
+        if let Some(message) = revision::hooks::that_stay(chosen.iter().filter_map(|name| defined.get(name)), true) {
+            session.operator.events.warn(message);
+        }
         for service in &chosen {
             let own = |labels: &BTreeMap<String, String>| labels.get(labels::SERVICE) == Some(service);
             let aside = observed.set_aside.iter().filter(|found| own(&found.labels));

@@ -125,6 +125,14 @@ pub enum StepError {
         figures: String,
         runs: RestoredReplicas,
     },
+    /// The same, but the restored version fails clearly more requests than it did before.
+    #[doc(hidden)]
+    #[error("service `{service}` was rolled back: {figures}; the restored version now fails too: {restored}")]
+    RestoredFails {
+        service: String,
+        figures: String,
+        restored: String,
+    },
     /// Another command cancelled the upgrade with `hoist cancel`.
     #[error("service `{service}`: its upgrade was cancelled")]
     Cancelled { service: String },
@@ -242,6 +250,9 @@ impl StepError {
             StepError::UpdateStopped { reason, .. } => format!("the update was stopped: {reason}"),
             StepError::RolledBack { reason, .. } => format!("the update was rolled back: {reason}"),
             StepError::FailsRequests { figures, .. } => format!("rolled back: {figures}"),
+            StepError::RestoredFails { figures, restored, .. } => {
+                format!("rolled back: {figures}; the restored version fails too: {restored}")
+            }
             StepError::Engine(EngineError::Build { .. }) => "the build failed".to_owned(),
             StepError::Engine(error) => cause_chain(error),
             StepError::Cancelled { .. } => "its upgrade was cancelled".to_owned(),
@@ -288,6 +299,12 @@ impl StepError {
         {
             return Some(hint);
         }
+        let is_full = |text: &String| text.to_lowercase().contains("no space left on device");
+        if !matches!(self, StepError::Engine(_)) && (is_full(&self.to_string()) || self.log().iter().any(is_full)) {
+            let hint = "a disk is full; `hoist doctor` names those of hosts. Free space there, such as with \
+                        `docker image prune`, and run the same command again";
+            return Some(hint.into());
+        }
         Some(match self {
             StepError::Engine(EngineError::Build { .. }) => {
                 "see the last lines of the build above, fix the cause, and run `hoist up --build` again".into()
@@ -299,6 +316,10 @@ impl StepError {
             StepError::FailsRequests { service, .. } => {
                 format!("see `hoist logs {service}`, which still has the new version's lines; fix it, and deploy again")
             }
+            StepError::RestoredFails { service, .. } => format!(
+                "see `hoist logs {service}`; a migration or another service may have broken it, so deploy a version \
+                 that fits the present data, or restore that data"
+            ),
             StepError::PreStartFailed { .. } => {
                 "the new version was not started; fix the hook, and run the same command again".to_owned()
             }

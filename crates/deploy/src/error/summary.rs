@@ -44,6 +44,7 @@ fn of_step(error: &StepError) -> String {
     let reason = error.reason();
     let words = match error {
         StepError::FailsRequests { .. }
+        | StepError::RestoredFails { .. }
         | StepError::PortTaken { .. }
         | StepError::NoHost { .. }
         | StepError::NoAddress { .. }

@@ -144,6 +144,12 @@ impl Comparison {
     }
 }
 
+/// Returns the first comparison in which the requests since `start` fail more often than those `before`.
+fn worse<'a>(all: &'a [Comparison], before: &Range<i64>, start: i64) -> Option<(&'a Comparison, (Counts, Counts))> {
+    let mut counted = all.iter().map(|own| (own, own.counts(before, start)));
+    counted.find(|(_, (old, new))| verdicts::is_worse(old, new))
+}
+
 impl Release<'_> {
     /// Returns the time in which only the old version has served. `tasks`: the newest first.
     fn time_of_old(&self, tasks: &[ObservedTask], now: i64) -> Range<i64> {
@@ -197,25 +203,28 @@ impl Release<'_> {
         let wait = context.wait(name, limit, Duration::from_secs(INTERVAL as u64));
         while wait.again().await? {
             self.check_replicas().await?;
-            let reading = figures.update(&context.engines, |sample| {
-                for (key, counts) in &sample.routes {
-                    for own in all.iter_mut().filter(|own| own.keys.contains(key)) {
-                        *own.series.entry(sample.time).or_default() += counts;
-                    }
-                }
-            });
-            context.unless_interrupted(reading).await?;
-            let mut counted = all.iter().map(|own| (own, own.counts(&before, start)));
-            if let Some((own, counts)) = counted.find(|(_, (old, new))| verdicts::is_worse(old, new)) {
-                let figures = own.text(&counts);
+            self.read(&mut figures, &mut all).await?;
+            if let Some((own, counts)) = worse(&all, &before, start) {
+                let figures_of_new = own.text(&counts);
                 context
                     .events
                     .note(format!("service `{name}` fails more requests than before"));
                 let runs = Box::pin(self.take_back()).await?;
-                return Err(StepError::FailsRequests {
-                    service: name.to_owned(),
-                    figures,
-                    runs,
+                let (service, watching) = (
+                    name.to_owned(),
+                    self.watch_restored(&mut figures, &mut all, &before, limit),
+                );
+                return Err(match Box::pin(watching).await {
+                    Some(restored) => StepError::RestoredFails {
+                        service,
+                        figures: figures_of_new,
+                        restored,
+                    },
+                    None => StepError::FailsRequests {
+                        service,
+                        figures: figures_of_new,
+                        runs,
+                    },
                 });
             }
         }
@@ -236,6 +245,61 @@ impl Release<'_> {
             }
         }
         Ok(())
+    }
+
+    /// Adds the requests since the last call.
+    async fn read(&self, figures: &mut Figures, all: &mut [Comparison]) -> Result<(), StepError> {
+        let reading = figures.update(&self.context.engines, |sample| {
+            for (key, counts) in &sample.routes {
+                for own in all.iter_mut().filter(|own| own.keys.contains(key)) {
+                    *own.series.entry(sample.time).or_default() += counts;
+                }
+            }
+        });
+        self.context.unless_interrupted(reading).await
+    }
+
+    /// Returns the figures of the restored version if it fails more than it did `before`. A migration may have
+    /// broken it.
+    async fn watch_restored(
+        &self,
+        figures: &mut Figures,
+        all: &mut [Comparison],
+        before: &Range<i64>,
+        limit: Duration,
+    ) -> Option<String> {
+        let Release { context, name, .. } = *self;
+        let start = Figures::clock(&context.engines).await + INTERVAL + 1;
+        let note = format!(
+            "service `{name}`: watching the restored version for up to {} s",
+            limit.as_secs()
+        );
+        context.events.note(note);
+        let wait = context.wait(name, limit, Duration::from_secs(INTERVAL as u64));
+        let total = |all: &[Comparison]| all.last().map(|own| own.counts(before, start)).unwrap_or_default();
+        // An interruption ends only the watch, because the command fails anyway.
+        while total(all).1.requests() < LAST_REQUESTS && wait.again().await == Ok(true) {
+            if self.read(figures, all).await.is_ok()
+                && let Some((own, (_, restored))) = worse(all, before, start)
+            {
+                return Some(format!(
+                    "{}it has answered {} with 5xx",
+                    own.place,
+                    restored.errors_text()
+                ));
+            }
+        }
+        let (old, restored) = total(all);
+        let text = format!(
+            "the restored version of `{name}` has answered {} with 5xx",
+            restored.errors_text()
+        );
+        if verdicts::are_enough(&old, &restored) {
+            context.events.note(text);
+        } else {
+            context.events.warn(format!("{text}, which are too few to judge it"));
+        }
+        None
     }
 
     /// Swarm watches the replicas for the same time.
@@ -274,6 +338,7 @@ impl Release<'_> {
         ingress::settle(context).await?;
         routes::until_served(context, name, old).await?;
         context.report_progress(name, ServiceProgress::RolledBack);
-        Ok(RestoredReplicas::of_service(old, &manager.tasks_of(&[&new.id]).await?))
+        let (restored, tasks) = (manager.service(&new.id).await?, manager.tasks_of(&[&new.id]).await?);
+        Ok(RestoredReplicas::of_service(restored.as_ref().unwrap_or(old), &tasks))
     }
 }

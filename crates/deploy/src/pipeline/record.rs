@@ -2,10 +2,11 @@
 
 use super::verify::Verified;
 use super::{Command, Planned, Planner, Run};
-use crate::error::DeployError;
+use crate::error::{DeployError, StepError};
 use crate::event::Event;
 use crate::session::Session;
 use crate::steps::images::pruning;
+use hoist_plan::operations::revision::hooks;
 
 impl Command<'_> {
     pub(super) async fn record<P: Planner>(
@@ -56,6 +57,17 @@ impl Command<'_> {
         planner: &impl Planner,
         error: DeployError,
     ) -> DeployError {
+        if let (DeployError::Steps { failed, .. }, true) = (&error, planner.may_roll_back()) {
+            let rolled_back = failed.iter().filter_map(|step| match &step.error {
+                StepError::RolledBack { service, .. }
+                | StepError::FailsRequests { service, .. }
+                | StepError::RestoredFails { service, .. } => self.project.services.get(service),
+                _ => None,
+            });
+            if let Some(message) = hooks::that_stay(rolled_back, true) {
+                self.operator.events.warn(message);
+            }
+        }
         if let Some(session) = &run.session {
             let has_failed = matches!(error, DeployError::Steps { .. } | DeployError::UpgradeStopped { .. });
             if run.has_begun

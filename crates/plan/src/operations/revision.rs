@@ -8,6 +8,8 @@ mod difference;
 #[doc(hidden)]
 pub mod encrypted;
 mod failed;
+#[doc(hidden)]
+pub mod hooks;
 mod other_folder;
 mod prune;
 mod redaction;

@@ -121,6 +121,11 @@ pub fn steps() -> Vec<Sample> {
             figures: "the new version answered 40 of 200 requests (20.0 %) with 5xx, the previous one 0 of 1000 requests (0 %)".into(),
             runs: RestoredReplicas { up: 3, wanted: 3, checked: true },
         },
+        RestoredFails {
+            service: "web".into(),
+            figures: "the new version answered 64 of 200 requests (32.0 %) with 5xx, the previous one 0 of 1000 requests (0 %)".into(),
+            restored: "it has answered 40 of 40 requests (100.0 %) with 5xx".into(),
+        },
         RolledBack {
             service: "web".into(),
             reason: "a replica exited with code 3".into(),

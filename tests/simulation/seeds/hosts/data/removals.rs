@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
-use hoist::deploy::commands::{down, lifecycle, rolling_upgrade};
+use hoist::deploy::commands::{down, history, in_service, lifecycle, manage_hosts, rolling_upgrade, up};
+use hoist::plan::UpOptions;
+use hoist::plan::operations::in_service::Decision;
+use serde_json::json;
 
-use super::session::Step;
+use super::session::{Session, Step};
 use super::status::{deployed, read};
 use crate::deploy::load_as;
 use crate::seeds::commands::{Command, Ending, all_services, web_to_next};
@@ -126,6 +129,105 @@ fn upgrade_keeps_containers_that_could_not_return() {
                 "{ending:?}"
             );
             assert_eq!(session.machines.pool.with(|state| state.ready("shop_web")), 1);
+        },
+    );
+}
+
+#[test]
+fn each_rollback_names_the_hooks_that_stay() {
+    let web = "web: {<<: *all, pre_start: [{command: ['true']}]}, other: {image: a, pre_start: [{command: ['true']}]}";
+    deployed(web, async |session| {
+        let named = "have run since: `pre_start[0]` of `web`;";
+        session.succeed(&[Step::Up]).await;
+        let project = session.project();
+        let back = session.command("rollback", async |operator| {
+            history::roll_back_to(project.clone(), operator, 1).await
+        });
+        assert_eq!(back.await, Ending::Succeeded);
+        assert!(session.warnings.concat().contains(named), "{:?}", session.warnings);
+
+        let upgrading = session.command("upgrade", async |operator| {
+            let in_service = Some(Default::default());
+            up::up(
+                project.clone(),
+                operator,
+                &UpOptions {
+                    in_service,
+                    ..UpOptions::default()
+                },
+            )
+            .await?;
+            in_service::decide(project.clone(), operator, Decision::RollBack, &[]).await
+        });
+        assert_eq!(upgrading.await, Ending::Succeeded);
+        assert!(session.warnings.concat().contains(named), "{:?}", session.warnings);
+    });
+}
+
+/// Creates and starts a container of another project on the third host.
+fn start_foreign(session: &Session, network: &str) {
+    let labels = json!({"com.docker.compose.project": "blog"});
+    let container = json!({"Image": "a", "Labels": labels, "HostConfig": {"NetworkMode": network}});
+    for (path, body) in [
+        ("/images/create?fromImage=a", json!(null)),
+        ("/containers/create?name=foreign", container),
+        ("/containers/foreign/start", json!(null)),
+    ] {
+        (session
+            .machines
+            .pool
+            .with(|state| state.send("lab-3", "POST", path, &body)))
+        .unwrap();
+    }
+}
+
+#[test]
+fn host_that_lists_no_containers_is_not_removed() {
+    deployed("a: {image: a}", async |session| {
+        session.succeed(&[Step::Down]).await;
+        start_foreign(session, "bridge");
+        let refusal = hoist_simulated_engine::Refusal {
+            status: 500,
+            message: "busy".to_owned(),
+        };
+        let (project, pool) = (session.project(), session.machines.pool.clone());
+        pool.with(|state| state.answer_instead("lab-3", "GET /containers/*", 1, Err(refusal)));
+        let removal = session.command("down", async |operator| {
+            manage_hosts::down(&project, operator, false).await
+        });
+        let ending = removal.await;
+        assert!(
+            matches!(&ending, Ending::Failed(text) if text.contains("lab-3") && text.contains("busy")),
+            "{ending:?}"
+        );
+    });
+}
+
+#[test]
+fn down_leaves_a_network_that_a_container_holds() {
+    deployed("a: {image: a}", async |session| {
+        start_foreign(session, "shop_default");
+        session.succeed(&[Step::Down]).await;
+    });
+}
+
+#[test]
+fn drain_counts_a_replica_without_a_host_as_an_outage() {
+    deployed(
+        "a: {image: a, deploy: {replicas: 3, placement: {max_replicas_per_node: 1}}}",
+        async |session| {
+            let planned = read(session, async |project, operator| {
+                manage_hosts::planned_drain(&project, operator, &["lab-2".to_owned()])
+                    .await
+                    .unwrap()
+            });
+            assert!(
+                planned
+                    .await
+                    .outages
+                    .concat()
+                    .contains("service shop_a runs 2 of 3 replicas")
+            );
         },
     );
 }

@@ -95,6 +95,28 @@ impl Lab {
 }
 
 #[test]
+fn full_disk_gets_its_own_hint() {
+    deployed(1, "a: {image: a}", "", async |lab| {
+        lab.fail_starts("mkdir /var/lib/docker/overlay2/1: no space left on device", 9);
+        let service = "b: {image: b, deploy: {placement: {constraints: [node.labels.dev.hoist.host == lab-1]}}}";
+        lab.write(service, "");
+        let failing = lab.session.command("up", async |operator| {
+            match up::up(lab.project.clone(), operator, &UpOptions::default()).await {
+                Err(hoist::deploy::DeployError::Steps { failed, .. }) => {
+                    assert!(
+                        failed[0].error.hint().unwrap().starts_with("a disk is full"),
+                        "{failed:?}"
+                    );
+                }
+                other => panic!("{other:?}"),
+            }
+            Ok(())
+        });
+        failing.await;
+    });
+}
+
+#[test]
 fn ordinary_release_waits_for_no_timer() {
     deployed(1, WEB, "", async |lab| {
         let next = WEB.replace("web:1", "web:2");
