@@ -15,7 +15,7 @@ function count(backend, place, total) {
 }
 
 # If a replica gives no answer to a later request of a connection, HAProxy closes that without a status.
-# A request that is just ending looks the same, so a number counts once two readings have it.
+# A request that is just ending has the same effect, so a number counts once two readings have it.
 function unanswered(backend, now, sure) {
     sure = now < suspected[backend] || (is_stopping && !connections) ? now : suspected[backend] + 0
     suspected[backend] = now

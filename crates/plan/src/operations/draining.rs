@@ -2,7 +2,7 @@
 //!
 //! Considers placement constraints, pinned services and free capacity on other hosts.
 
-mod room;
+mod capacity;
 
 use crate::placement;
 use crate::resources::{anonymous_volumes, images};
@@ -149,8 +149,8 @@ pub fn draining(
             }),
             Ok(fitting) => {
                 let own = tasks.iter().filter(|task| task.service_id == service.id);
-                let (room, limit) = room::for_replicas(service, &fitting, services, tasks);
-                let without_host = (here as u64).saturating_sub(room);
+                let (free, limit) = capacity::for_replicas(service, &fitting, services, tasks);
+                let without_host = (here as u64).saturating_sub(free);
                 draining.moves.push(ServiceMove {
                     id: service.id.clone(),
                     service: service.name.clone(),

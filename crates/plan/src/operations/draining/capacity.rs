@@ -1,4 +1,4 @@
-//! Counts the further replicas of a Swarm service for which hosts have room, next to those of all projects.
+//! Counts the further replicas of a Swarm service for which hosts have capacity, next to those of all projects.
 
 use crate::placement::Reservation;
 use hoist_engine::models::{EndpointPortConfig, EndpointPortConfigPublishModeEnum::HOST};
@@ -16,7 +16,7 @@ pub(super) fn for_replicas(
     let most = template
         .and_then(|own| own.placement.as_ref()?.max_replicas)
         .filter(|most| *most > 0);
-    let (mut room, mut limit) = (0, None);
+    let (mut free, mut limit) = (0, None);
     for node in nodes {
         let here = tasks
             .iter()
@@ -28,7 +28,7 @@ pub(super) fn for_replicas(
         let mut reserved = Reservation::default();
         here.filter_map(|task| task.spec.as_deref())
             .for_each(|own| reserved.add(&Reservation::of_task(own)));
-        while room < tasks.len() as u64 {
+        while free < tasks.len() as u64 {
             let is_taken = |port: &&EndpointPortConfig| {
                 let mut taken = users.iter().flat_map(|own| host_ports(own));
                 taken.any(|own| (own.published_port, own.protocol) == (port.published_port, port.protocol))
@@ -41,7 +41,7 @@ pub(super) fn for_replicas(
             } else if let Err(reason) = reserved.check_capacity(node, &wanted) {
                 format!("no capacity on the other hosts ({} {reason})", node.host_name())
             } else {
-                room += 1;
+                free += 1;
                 users.push(service);
                 reserved.add(&wanted);
                 continue;
@@ -50,7 +50,7 @@ pub(super) fn for_replicas(
             break;
         }
     }
-    (room, limit)
+    (free, limit)
 }
 
 fn host_ports(service: &ObservedService) -> impl Iterator<Item = &EndpointPortConfig> {
