@@ -13,7 +13,11 @@ const COMPOSE: &str = "
 x-hosts: {web: {count: 2, openstack: {}}}
 x-idle: &idle {image: busybox, init: true, command: [sleep, '3600']}
 services:
-  app: {<<: *idle, volumes: ['data:/data', './settings:/settings:ro']}
+  app:
+    <<: *idle
+    command: [sh, -c, 'trap \"test -e /data/.busy && sleep 15; rm -f /data/.busy; exit\" TERM; sleep 3600 & wait']
+    stop_grace_period: 30s
+    volumes: ['data:/data', './settings:/settings:ro']
   once: {<<: *idle, volumes: ['data:/data:ro'], deploy: {restart_policy: {condition: none}}}
   placed: {<<: *idle, x-runtime: container, volumes: ['old:/data']}
 volumes:
@@ -108,7 +112,10 @@ fn volumes_follow_grow_and_go_only_with_down_volumes() {
         &format!("name: legacy, driver_opts: {{id: {id}, size: 2}}"),
     );
     lab.says(&["plan"], &["1 → 2 GiB", "service `app` stops while"]);
+    lab.succeed(&["exec", "-T", "app", "touch", "/data/.busy"]);
     lab.succeed(&["up"]);
+    // It has had its grace period.
+    lab.succeed(&["exec", "-T", "app", "test", "!", "-e", "/data/.busy"]);
     lab.says(&["exec", "-T", "app", "df", "-h", "/data"], &["1.9G"]);
     assert_data_on(&lab, "web-1");
 

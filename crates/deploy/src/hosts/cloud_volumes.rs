@@ -193,7 +193,7 @@ impl<'a> PoolVolumes<'a> {
         if let Some(engine) = self.answering(&host.name).await {
             let session = self.log_in(host).await?;
             self.label(name, None).await?;
-            services::stop(engine, name).await?;
+            services::stop(engine, self.engines.manager.as_ref(), name).await?;
             return disks::release(&session, name, volume)
                 .await
                 .map_err(DeployError::Cluster);

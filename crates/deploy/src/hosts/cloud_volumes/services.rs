@@ -12,6 +12,7 @@ use hoist_engine::{Engine, EngineError, Engines, labels, models};
 use hoist_plan::data;
 use hoist_plan::operations::cloud_volumes::{VolumeChange, constraints, named_in};
 use hoist_plan::resources::{images, project_files};
+use hoist_plan::swarm::slow_stop;
 
 /// What stops for changes of volumes, and does not start again by itself.
 #[derive(Default)]
@@ -36,9 +37,15 @@ async fn containers(engine: &Engine, volume: &str) -> Result<Vec<ObservedContain
 }
 
 /// Stops the containers with a volume, and removes it from the engine. That leaves its data.
-pub async fn stop(engine: &Engine, volume: &str) -> Result<(), EngineError> {
+pub async fn stop(engine: &Engine, manager: Option<&Engine>, volume: &str) -> Result<(), EngineError> {
+    let tasks = match manager {
+        Some(manager) => manager.tasks(&[labels::PROJECT]).await?,
+        None => Vec::new(),
+    };
     for found in containers(engine, volume).await? {
-        unless_missing(engine.stop_container(&found.id, None).await)?;
+        // The container of a task does not have its grace period.
+        let task = tasks.iter().find(|task| task.container_id.as_ref() == Some(&found.id));
+        unless_missing(engine.stop_container(&found.id, task.map(slow_stop::grace)).await)?;
         if found.is_task() {
             engine.remove_container(&found.id, false, true).await.logged();
         }
