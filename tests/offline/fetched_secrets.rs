@@ -93,7 +93,7 @@ fn hint_follows_the_exit_code_of_sops() {
 #[test]
 fn value_that_is_not_the_one_of_the_file_is_named() {
     let warnings = |value: &str, shell: &[(&str, &str)]| {
-        let own = with_sops(&format!("echo MODE=live; printf 'KEY=%s\\n' \"$VALUE\""));
+        let own = with_sops("echo MODE=live; printf 'KEY=%s\\n' \"$VALUE\"");
         own.write(".env.staging", "MODE=stage");
         let shown = own
             .run_with(

@@ -141,6 +141,34 @@ impl Provider for Primary {
 
 #[cfg(test)]
 mod tests {
+    use hickory_proto::op::{Message, OpCode, ResponseCode};
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+
+    use crate::dns::Provider;
+
+    #[tokio::test]
+    async fn refusal_without_a_signature_may_mean_a_wrong_secret() {
+        let server = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = server.local_addr().unwrap().to_string();
+        let refusing = async {
+            let (mut stream, _) = server.accept().await.unwrap();
+            let mut bytes = vec![0; stream.read_u16().await.unwrap().into()];
+            stream.read_exact(&mut bytes).await.unwrap();
+            let id = Message::from_vec(&bytes).unwrap().id;
+            let answer = Message::error_msg(id, OpCode::Update, ResponseCode::Refused)
+                .to_vec()
+                .unwrap();
+            stream.write_u16(answer.len().try_into().unwrap()).await.unwrap();
+            stream.write_all(&answer).await.unwrap();
+        };
+        let primary = super::Primary::new("a.org", &address, "hmac-sha256:pool:a2V5").unwrap();
+        let error = tokio::join!(primary.read("www.a.org"), refusing).0.unwrap_err();
+        assert!(
+            error.contains("has another secret for the key, or does not let it make changes"),
+            "{error}"
+        );
+    }
+
     #[test]
     fn key_has_one_of_two_forms_and_a_strong_algorithm() {
         let keys = [

@@ -56,3 +56,39 @@ fn relative(path: &Path, folder: &Path) -> PathBuf {
     });
     found.unwrap_or_else(|| path.to_owned())
 }
+
+#[cfg(test)]
+mod tests {
+    use hoist_test_support::compose_text::loaded;
+
+    #[test]
+    fn each_setting_that_changes_an_image_is_named() {
+        let project = |build: &str| loaded(&format!("services: {{web: {{build: {build}}}}}")).project;
+        let one = project("{context: web, args: {API: a}}");
+        for (build, named) in [
+            (
+                "{context: ./web/, dockerfile: Dockerfile, args: [API=a], pull: true}",
+                "",
+            ),
+            (
+                "{context: web, args: {API: b, NEW: c}}",
+                "the argument `API`, the argument `NEW`",
+            ),
+            ("{context: web, target: lean}", "the argument `API`, `target`"),
+            ("{context: web, args: {API: a}, dockerfile: Live}", "the Dockerfile"),
+            (
+                "{context: web, args: {API: a}, dockerfile_inline: FROM a}",
+                "the Dockerfile",
+            ),
+            ("{context: ../web, args: {API: a}}", "`context`"),
+            (
+                "{context: web, args: {API: a}, additional_contexts: {b: b}}",
+                "`additional_contexts`",
+            ),
+        ] {
+            let other = project(build);
+            let found = super::differences((&one, &one.services["web"]), (&other, &other.services["web"]));
+            assert_eq!(found.join(", "), named, "{build}");
+        }
+    }
+}

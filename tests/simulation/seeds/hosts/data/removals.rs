@@ -212,6 +212,16 @@ fn down_leaves_a_network_that_a_container_holds() {
 }
 
 #[test]
+fn down_leaves_a_network_that_a_silent_host_holds() {
+    deployed("a: {image: a}", async |session| {
+        session.succeed(&[Step::Drain("lab-3")]).await;
+        start_foreign(session, "shop_default");
+        session.power_off("lab-3").await;
+        session.succeed(&[Step::Down]).await;
+    });
+}
+
+#[test]
 fn drain_counts_a_replica_without_a_host_as_an_outage() {
     deployed(
         "a: {image: a, deploy: {replicas: 3, placement: {max_replicas_per_node: 1}}}",
