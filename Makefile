@@ -11,11 +11,11 @@ N ?= 3
 PREFIX ?= /usr/local
 
 .DEFAULT_GOAL := help
-.PHONY: help setup build test test-bare test-install test-full lint docs demo up scale upgrade visit down demo-down install dist
+.PHONY: help setup build test test-bare test-install test-full test-soak lint docs demo up scale upgrade visit down demo-down install dist
 
 help: ## list all targets
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / { sub(/%/, "AREA", $$1); printf "  make %-16s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
-	@awk '$$1 == "area" && !seen[$$2]++ { areas = areas " " $$2 } END { print "\nareas:" areas }' tests/areas
+	@echo && echo areas: $$(setup/runner/areas list)
 
 setup: ## install missing packages, start a Docker Engine if none answers, prepare base images
 	@setup/packages
@@ -43,6 +43,9 @@ test-install: setup ## install the last commit with cargo and as a Debian packag
 
 test-full: ## run all areas but vm that have not passed for this source, and show a table
 	@setup/run-tests full
+
+test-soak: ## run the tests that repeat a behaviour under load, with many kills, or on a real clock
+	@setup/run-tests soak
 
 lint: ## check format, words, clippy, doc comments, shell scripts and dependencies
 	@setup/packages fuzz

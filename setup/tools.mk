@@ -21,7 +21,7 @@ record-version: ## record what this version stores in a pool, for the tests of l
 	unshare --map-root-user --pid --fork --mount-proc cargo test --locked --test simulation record_this_version -- --ignored
 
 parity-table: setup ## compare the options with those of docker compose and update their table
-	HOIST_WRITE_DOCS=1 cargo test --locked --test pool everyday::parity::
+	HOIST_WRITE_DOCS=1 cargo test --locked --test areas everyday::parity::
 
 check-catalogue: ## import and check all Rancher stacks and Heat templates below FOLDER
 	cargo run --locked -p hoist-import --example catalogue -- $(FOLDER)

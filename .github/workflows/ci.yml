@@ -6,12 +6,15 @@ on:
   push:
     branches: [main]
   pull_request:
+  # `make test-soak`
+  schedule:
+    - cron: '17 2 * * 6'
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
@@ -23,15 +26,41 @@ jobs:
       - run: rustup toolchain install stable --profile minimal --component clippy,rustfmt
       - run: sudo --preserve-env=PATH,HOME make lint
 
-  test:
+  build:
     runs-on: ubuntu-24.04
-    timeout-minutes: 300
+    timeout-minutes: 60
+    outputs:
+      runs: ${{ steps.runs.outputs.runs }}
     steps:
       - uses: actions/checkout@v4
         # The area `earlier` builds released commits.
-        with: {fetch-depth: 0}
+        with: {fetch-depth: 0, persist-credentials: false}
       - run: rustup toolchain install stable --profile minimal
-      - run: sudo --preserve-env=PATH,HOME make ${{ github.event_name == 'push' && 'test-full' || 'test' }}
+      - run: sudo --preserve-env=PATH,HOME setup/runner/prebuilt "$RUNNER_TEMP/built.tar.zst"
+      - uses: actions/upload-artifact@v4
+        with: {name: built, path: '${{ runner.temp }}/built.tar.zst', compression-level: 0, retention-days: 1}
+      - id: runs
+        env:
+          KIND: ${{ github.event_name == 'schedule' && 'soak' || 'full' }}
+        run: echo "runs=$(setup/runner/areas "$KIND" | jq --null-input --raw-input --compact-output '[inputs]')" >>"$GITHUB_OUTPUT"
+
+  test:
+    needs: build
+    strategy:
+      fail-fast: false
+      matrix:
+        run: ${{ fromJSON(needs.build.outputs.runs) }}
+    runs-on: ubuntu-24.04
+    # `platforms` and `earlier` first build further programs.
+    timeout-minutes: 120
+    steps:
+      - uses: actions/download-artifact@v4
+        with: {name: built, path: '${{ runner.temp }}'}
+      - run: rustup toolchain install stable --profile minimal
+      - run: sudo tar --extract --absolute-names --file "$RUNNER_TEMP/built.tar.zst"
+      - env:
+          RUN: ${{ matrix.run }}
+        run: sudo --preserve-env=PATH,HOME make "test-$RUN"
 
   # The engine that `install: auto` gives a new server, on the hosts and on the operator's side.
   newest-engine:

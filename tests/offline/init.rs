@@ -2,7 +2,7 @@
 
 #[cfg(target_os = "linux")]
 #[expect(dead_code, reason = "the tests on pools use the rest")]
-#[path = "../pool/everyday/terminal.rs"]
+#[path = "../areas/shared/terminal.rs"]
 mod terminal;
 
 use std::fs::{self, Permissions};

@@ -7,13 +7,13 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 
-/// Returns the files that `setup/pack` makes.
+/// Returns the files that `setup/release/pack` makes.
 pub fn packed() -> BTreeMap<String, Vec<u8>> {
     // Starts the debug build, which would take long to compress.
     let (built, folder) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let program = &built.path().join("hoist");
     write_script(program, &format!("exec '{}' \"$@\"", env!("CARGO_BIN_EXE_hoist")));
-    let output = Command::new("setup/pack")
+    let output = Command::new("setup/release/pack")
         .args([program.as_path(), "LICENSE-MIT".as_ref(), folder.path()])
         .env("SOURCE_DATE_EPOCH", "1700000000")
         .output()

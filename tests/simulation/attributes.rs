@@ -281,15 +281,15 @@ pub const NOT_IN_OBJECTS: &[(&str, &str)] = &[
     ("services.*.pull_refresh_after", "decides whether an image is pulled"),
     (
         "services.*.x-ingress.tls",
-        "`deploy` reads the certificate from files; tests/pool/cluster/ingress.rs changes it",
+        "`deploy` reads the certificate from files; tests/areas/ingress/changes.rs changes it",
     ),
     (
         "services.*.x-ingress.hsts",
-        "it requires a certificate; tests/pool/https/routes.rs checks its header",
+        "it requires a certificate; tests/areas/ingress/routes.rs checks its header",
     ),
     (
         "services.*.x-ingress.basic_auth",
-        "`deploy` derives a secret from the logins; tests/pool/https/routes.rs changes them",
+        "`deploy` derives a secret from the logins; tests/areas/ingress/routes.rs changes them",
     ),
     (
         "networks.*.external",

@@ -52,7 +52,7 @@ pub fn assert_chosen_engine(hosts: &str) {
     let rows = Vec::from_iter(hosts.lines().skip(1));
     assert!(!rows.is_empty(), "{hosts}");
     if let Some(folder) = std::env::var_os("HOSTS_DOCKER").filter(|folder| !folder.is_empty()) {
-        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../setup/docker-version");
+        let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../setup/images/docker-version");
         let version = printed(&run(Command::new(script).arg(folder)));
         assert!(rows.iter().all(|row| row.contains(&version)), "{version}: {hosts}");
     }

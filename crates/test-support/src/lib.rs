@@ -2,7 +2,7 @@
 //! their results, and removes the resources of a test.
 //!
 //! All test binaries wait for this crate, so it has few dependencies. It cannot depend on the
-//! library `hoist`, whose tests depend on it: `tests/pool/bare_hosts/` has the code that needs both.
+//! library `hoist`, whose tests depend on it: `tests/areas/shared/bare_hosts.rs` has the code that needs both.
 //!
 //! All functions panic if something goes wrong, so a test needs no error handling.
 

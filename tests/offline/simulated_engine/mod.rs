@@ -1,4 +1,4 @@
-//! The behaviour of a simulated cluster that `tests/engine/simulation.rs` cannot compare with one
+//! The behaviour of a simulated cluster that `tests/areas/engine/simulation.rs` cannot compare with one
 //! real engine: several hosts, their faults, and durations.
 
 mod client;

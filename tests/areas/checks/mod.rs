@@ -1,0 +1,5 @@
+//! Tests `doctor`, `drill` and `hosts survive`.
+
+mod doctor;
+mod drill;
+mod survive;

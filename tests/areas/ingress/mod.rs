@@ -1,0 +1,6 @@
+//! Tests routes under load, their options, the routers, and overlay networks.
+
+mod changes;
+mod overlay_networks;
+mod routers;
+mod routes;

@@ -1,0 +1,4 @@
+//! Tests rotations of keys, and the access of pipelines.
+
+mod pipelines;
+mod rotation;
