@@ -16,23 +16,36 @@ x-pool:
   allow: [10.213.120.1/32]";
 const LIMIT: Duration = Duration::from_secs(120);
 
-#[test]
-fn virtual_address_outlives_each_host() {
+fn deployed() -> Project {
     let project = project("address", &format!("{FILE}{SLOW_PAGE}"));
     let output = project.run(&["up"]).succeeds().output();
     assert!(output.contains(&format!("http://{ADDRESS}")), "{output}");
+    project
+}
+
+#[test]
+#[ignore = "soak: each host in turn under load"]
+fn reboots_and_replacements_lose_no_request() {
+    let project = deployed();
+    planned(&project, &["hosts", "patch", "--reboot"]);
+    docker(&["tag", "hoist-test-host", "hoist-test-host:other"]);
+    edit(&project, "image: hoist-test-host", "image: 'hoist-test-host:other'");
+    planned(&project, &["up", "--replace-hosts"]);
+}
+
+#[test]
+fn virtual_address_outlives_each_host() {
     run_parts(
-        &project,
+        &deployed(),
         &[
             ("shown", commands_show_it_and_clients_keep_their_address),
             ("refused", unusable_addresses_change_nothing),
             ("hints", hints_bring_keepalived_back),
             ("listener", host_without_its_listener_gives_it_up),
             ("stray", other_hosts_forward_no_connection_to_it),
-            ("reboot", reboots_lose_no_request),
             ("killed", another_host_takes_it_from_a_killed_one),
             ("cut", one_holder_is_left_after_a_partition),
-            ("replace", replacement_and_removal_lose_no_request),
+            ("removal", removal_loses_no_request),
             ("alone", only_host_is_quiet_and_uses_the_folder_for_selinux),
             ("false", false_removes_it),
         ],
@@ -182,10 +195,6 @@ fn planned(project: &Project, words: &[&str]) {
     });
 }
 
-fn reboots_lose_no_request(project: &Project) {
-    planned(project, &["hosts", "patch", "--reboot"]);
-}
-
 fn another_host_takes_it_from_a_killed_one(project: &Project) {
     for round in 0..std::env::var("ROUNDS").map_or(1, |rounds| rounds.parse().unwrap()) {
         let (holder, is_holder) = (holder(project), round % 3 != 2);
@@ -220,10 +229,7 @@ fn one_holder_is_left_after_a_partition(project: &Project) {
     recovery(ADDRESS);
 }
 
-fn replacement_and_removal_lose_no_request(project: &Project) {
-    docker(&["tag", "hoist-test-host", "hoist-test-host:other"]);
-    edit(project, "image: hoist-test-host", "image: 'hoist-test-host:other'");
-    planned(project, &["up", "--replace-hosts"]);
+fn removal_loses_no_request(project: &Project) {
     planned(project, &["hosts", "rm", &holder(project).name]);
     edit(project, "count: 3", "count: 2");
     assert!(project.run(&["up"]).succeeds().output().contains("nothing to change"));

@@ -75,9 +75,8 @@ fn amphora_outlives_each_host() {
         &[
             ("routes", listeners_follow_the_routes),
             ("repair", manual_changes_are_named_and_reverted),
-            ("reboot", |lab| planned(lab, &["hosts", "patch", "--reboot"])),
             ("killed", monitor_takes_a_killed_host_out),
-            ("replace", replacement_and_removal_lose_no_request),
+            ("removal", removal_loses_no_request),
         ],
     );
     lab.remove_all();
@@ -150,12 +149,22 @@ fn monitor_takes_a_killed_host_out(lab: &Lab) {
     }
 }
 
-fn replacement_and_removal_lose_no_request(lab: &Lab) {
-    lab.edit("m1.small", "m1.medium");
-    planned(lab, &["up", "--replace-hosts"]);
+fn removal_loses_no_request(lab: &Lab) {
     planned(lab, &["hosts", "rm", "web-3"]);
     lab.edit("count: 3", "count: 2");
     lab.says(&["up"], &["nothing to change"]);
+}
+
+#[test]
+#[ignore = "soak: each host in turn under load"]
+fn reboots_and_replacements_lose_no_request() {
+    let lab = pool("publish_to: [10.201.0.0/30]", 3);
+    lab.succeed(&["up"]);
+    assert_served(&lab, 80);
+    planned(&lab, &["hosts", "patch", "--reboot"]);
+    lab.edit("m1.small", "m1.medium");
+    planned(&lab, &["up", "--replace-hosts"]);
+    lab.remove_all();
 }
 
 #[test]

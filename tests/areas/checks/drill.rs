@@ -65,10 +65,22 @@ fn fields(list: &Value, names: &[&str]) -> Value {
 }
 
 #[test]
+fn each_service_gets_its_verdict() {
+    drill("drill", 1);
+}
+
+#[test]
+#[ignore = "soak: the same drill again"]
 fn same_seed_gives_the_same_faults_and_verdicts() {
-    let project = project("drill", COMPOSE);
+    drill(
+        "drills",
+        std::env::var("ROUNDS").map_or(2, |rounds| rounds.parse().unwrap()),
+    );
+}
+
+fn drill(test: &str, rounds: u64) {
+    let project = project(test, COMPOSE);
     let twin = twin(&project);
-    let rounds: u64 = std::env::var("ROUNDS").map_or(2, |rounds| rounds.parse().unwrap());
     let mut first = None;
     for _ in 0..rounds {
         let report = json(&project.run(&DRILL).fails(46, &["service `cache`"]).stdout);

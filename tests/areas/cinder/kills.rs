@@ -83,6 +83,7 @@ fn with_kills(lab: &Lab, command: &[&str], kills: usize, sign: &str, seconds: u6
 }
 
 #[test]
+#[ignore = "soak: many kills"]
 fn postgres_keeps_its_rows_wherever_its_volume_goes() {
     docker(&[
         "build",

@@ -323,6 +323,7 @@ fn changed_settings_and_drift_are_named_and_applied() {
 }
 
 #[test]
+#[ignore = "soak: one `up` for each setting"]
 fn each_change_alone_is_applied_to_a_running_pool() {
     let pool = Pool::create(true);
     pool.plan_names_each_setting();
@@ -331,6 +332,7 @@ fn each_change_alone_is_applied_to_a_running_pool() {
 }
 
 #[test]
+#[ignore = "soak: one `up` for each drift"]
 fn each_drift_alone_is_reverted_on_a_running_pool() {
     let pool = Pool::create(true);
     DRIFT

@@ -16,7 +16,6 @@ fn records_follow_three_hosts() {
     run_parts(
         &pool,
         &[
-            ("reboot", |pool| loses_nothing(pool, &["hosts", "patch", "--reboot"])),
             ("killed", killed_host_leaves_and_returns),
             ("refused", drain_needs_the_name_server),
             ("fewer", removed_host_leaves_first),
@@ -25,6 +24,14 @@ fn records_follow_three_hosts() {
     );
     pool.site.project.hoist(&["down", "--hosts"]);
     assert_eq!(pool.dns.records(), pool.empty);
+}
+
+#[test]
+#[ignore = "soak: each host in turn waits for its records to expire"]
+fn reboots_lose_no_request() {
+    let mut pool = Pool::new("dns-reboots", 3, 247);
+    pool.first_up();
+    loses_nothing(&pool, &["hosts", "patch", "--reboot"]);
 }
 
 /// Asks each address that any resolver may still have during a command.

@@ -273,6 +273,7 @@ async fn scenarios_in_time_equal_those_of_a_real_cluster() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "soak: outages on a real clock"]
 async fn outages_equal_those_of_three_real_hosts() {
     let outages = scenarios(include_str!("simulation/scenarios/hosts.calls"));
     let groups = outages.into_iter().map(|scenario| vec![scenario]).collect();

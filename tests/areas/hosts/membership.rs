@@ -126,6 +126,7 @@ fn kill_and_repeat(project: &Project, words: &[&str]) {
 /// Removes each host in turn, the leader first, and creates it again. Then changes the
 /// number of hosts and managers. Each command is killed at a random moment and repeated.
 #[test]
+#[ignore = "soak: many kills"]
 fn cluster_keeps_majority_while_hosts_change() {
     let number = |name: &str, default: u32| std::env::var(name).map_or(default, |number| number.parse().unwrap());
     let size = number("HOSTS", 3);

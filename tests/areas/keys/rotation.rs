@@ -12,20 +12,14 @@ use crate::shared::load::Load;
 const KILLS: u32 = 10;
 
 #[test]
+#[ignore = "soak: many kills"]
 fn killed_rotations_continue_under_load() {
     let project = deployed("rotation");
     let hosts = project.hosts();
-    let keys = || {
-        Vec::from_iter(
-            hosts
-                .iter()
-                .map(|host| inside(&host.id, "sha256sum /etc/hoist/pki/server-key.pem")),
-        )
-    };
     for words in [&["pki", "rotate", "--ca"][..], &["pki", "rotate"]] {
         let mut kills = 0;
         while kills < KILLS {
-            let (before, load, mut printed) = (keys(), load_on(&hosts), Vec::new());
+            let (before, load, mut printed) = (keys(&hosts), load_on(&hosts), Vec::new());
             while is_killed(&project, words, kills < KILLS, &mut printed) {
                 kills += 1;
             }
@@ -39,7 +33,7 @@ fn killed_rotations_continue_under_load() {
                     "two hosts at once"
                 );
             }
-            assert!(before.iter().zip(keys()).all(|(before, after)| *before != after));
+            assert!(before.iter().zip(keys(&hosts)).all(|(before, after)| *before != after));
             assert_all_valid(&project);
         }
     }
@@ -82,6 +76,17 @@ fn lost_ca_key_is_replaced_over_ssh() {
         tally.reasons
     );
     assert_all_valid(&project);
+
+    let before = keys(&hosts);
+    project.hoist(&["pki", "rotate", "--host", &hosts[0].name]);
+    let is_new = before.iter().zip(keys(&hosts)).map(|(before, after)| *before != after);
+    assert_eq!(Vec::from_iter(is_new), [true, false, false]);
+    assert_all_valid(&project);
+}
+
+fn keys(hosts: &[LocalHost]) -> Vec<String> {
+    let digest = |host: &LocalHost| inside(&host.id, "sha256sum /etc/hoist/pki/server-key.pem");
+    hosts.iter().map(digest).collect()
 }
 
 fn assert_all_valid(project: &Project) {

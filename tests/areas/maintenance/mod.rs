@@ -36,6 +36,7 @@ fn certificates_are_renewed_and_hosts_reboot_under_load() {
 }
 
 #[test]
+#[ignore = "soak: another pair of versions under load"]
 fn engines_are_upgraded_under_load() {
     let older = compose_on("12");
     let project = deployed_from("engines", &older);

@@ -54,6 +54,7 @@ fn assert_complete(existing: &Value, messages: &str) {
 }
 
 #[test]
+#[ignore = "soak: many kills"]
 fn killed_runs_are_completed_by_next_run() {
     let lab = Lab::with(&format!(
         "x-hosts: {{web: {{openstack: {{server_group: soft-anti-affinity}}}}}}\n{STOPS_AT_DOCKER}\n\

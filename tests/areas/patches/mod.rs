@@ -15,6 +15,7 @@ fn kills() -> usize {
 }
 
 #[test]
+#[ignore = "soak: many kills"]
 fn killed_reboots_continue_without_a_failed_request() {
     let project = deployed("patch-reboot");
     let hosts = project.hosts();
@@ -32,7 +33,17 @@ fn killed_reboots_continue_without_a_failed_request() {
 }
 
 #[test]
+fn engine_updates_fail_no_request() {
+    update_engines(0);
+}
+
+#[test]
+#[ignore = "soak: many kills"]
 fn killed_engine_updates_continue_without_a_failed_request() {
+    update_engines(kills());
+}
+
+fn update_engines(kills: usize) {
     let compose = compose_on("12");
     let project = deployed_from("patch-engine", &compose);
     let hosts = project.hosts();
@@ -55,8 +66,8 @@ fn killed_engine_updates_continue_without_a_failed_request() {
 
     // An update cannot be repeated like a reboot. It has about 14 stages, and some of them pass during
     // the delay of a kill.
-    let killed = under_load(&project, &words, kills().div_ceil(7));
-    assert!(killed >= kills(), "the command has fewer stages than ROUNDS");
+    let killed = under_load(&project, &words, kills.div_ceil(7));
+    assert!(killed >= kills, "the command has fewer stages than ROUNDS");
     assert!(hosts.iter().all(|host| version(host).starts_with("26.")));
 
     let after = starts();

@@ -28,11 +28,13 @@ fn default_engine_applies_all_attributes() {
 }
 
 #[test]
+#[ignore = "soak: the same on another engine"]
 fn engine_of_debian_13_applies_all_attributes() {
     test_engine("13");
 }
 
 #[test]
+#[ignore = "soak: the same on another engine"]
 fn engine_of_debian_unstable_applies_all_attributes() {
     test_engine("unstable");
 }

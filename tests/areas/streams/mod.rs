@@ -59,8 +59,20 @@ fn routers(host: &LocalHost) -> Vec<String> {
 }
 
 #[test]
+fn streams_outlive_three_changes_of_routes() {
+    streams_outlive(3, false);
+}
+
+#[test]
+#[ignore = "soak: a renewal on a real clock"]
 fn streams_outlive_ten_changes_of_routes_and_a_renewal() {
-    let site = Site::new("streams", 3, |project| Ca::start(project, 244, 13, 300));
+    streams_outlive(10, true);
+}
+
+/// The last change is a `down`.
+fn streams_outlive(changes: usize, renews: bool) {
+    let lifetime = if renews { 300 } else { 90 * 24 * 3600 };
+    let site = Site::new("streams", 3, |project| Ca::start(project, 244, 13, lifetime));
     let Site { project, ca, hosts, .. } = &site;
     ca.point("shop.test", &hosts[0].address);
     site.up();
@@ -72,7 +84,7 @@ fn streams_outlive_ten_changes_of_routes_and_a_renewal() {
             .succeeds()
             .output()
     };
-    for number in 0..9 {
+    for number in 0..changes - 1 {
         project.write(
             "blog.yaml",
             &format!(
@@ -87,7 +99,9 @@ services: {{web: {{image: busybox, init: true, command: [httpd, -f], x-ingress: 
     }
     assert!(!of_blog(&["scale", "web=0"]).contains("hoist-ingress"));
     assert_has(&of_blog(&["down"]), &["former routers still have connections"]);
-    until("a renewal", 300, || clients.certificates() > 1);
+    if renews {
+        until("a renewal", 300, || clients.certificates() > 1);
+    }
     std::thread::sleep(std::time::Duration::from_secs(10));
     clients.end();
     let sizes = Vec::from_iter(streams.iter().map(Stream::size));

@@ -9,6 +9,7 @@ use crate::shared::alerts::Lab;
 use crate::shared::expect::{assert_has, controller_on, until};
 
 #[test]
+#[ignore = "soak: ten minutes on a real clock"]
 fn three_hosts_keep_a_schedule_and_report_a_killed_one() {
     let lab = Lab::new("outage", 3, 230);
     let hooks = &lab.hooks;

@@ -54,6 +54,7 @@ impl Run {
 }
 
 #[test]
+#[ignore = "soak: many kills"]
 fn killed_commands_are_completed_or_reverted() {
     let project = project("killed", COMPOSE);
     project.hoist(&["up", "--scale", "blue=2"]);
