@@ -32,7 +32,7 @@ $(HOIST):
 test: ## run cargo test, and each part of the mission once on real hosts
 	@setup/run-tests default
 
-test-%: ## run an area or a topic of tests/areas (make test-hosts)
+test-%: ## run an area, its soak tests or a topic of tests/areas (make test-hosts)
 	@setup/run-tests $*
 
 test-bare: ## check in a minimal container that setup/ installs all programs that scripts and tests use

@@ -70,7 +70,7 @@ fn killed_runs_are_completed_by_next_run() {
     lab.remove_all();
     let calls_of_down = calls.of_hoist().len();
 
-    // `make test-openstack ROUNDS=4` kills more runs.
+    // `make test-openstack-soak ROUNDS=4` kills more runs.
     let rounds: usize = std::env::var("ROUNDS").map_or(1, |rounds| rounds.parse().unwrap());
     let mut kills = 0;
     for _ in 0..rounds {
