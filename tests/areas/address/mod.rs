@@ -46,8 +46,8 @@ fn virtual_address_outlives_each_host() {
             ("killed", another_host_takes_it_from_a_killed_one),
             ("cut", one_holder_is_left_after_a_partition),
             ("removal", removal_loses_no_request),
-            ("alone", only_host_is_quiet_and_uses_the_folder_for_selinux),
             ("false", false_removes_it),
+            ("alone", only_host_is_quiet_and_uses_the_folder_for_selinux),
         ],
     );
 }
@@ -236,15 +236,14 @@ fn removal_loses_no_request(project: &Project) {
 }
 
 fn only_host_is_quiet_and_uses_the_folder_for_selinux(project: &Project) {
-    let in_host = |script: &str| hoist_test_support::inside(&project.hosts()[0].id, script);
+    let in_host = |script: &str| inside(&project.hosts()[0].id, script);
     for host in project.hosts() {
-        hoist_test_support::inside(
+        inside(
             &host.id,
-            "mkdir -p /usr/libexec/keepalived; rm /etc/hoist/address-check",
+            "mkdir -p /usr/libexec/keepalived; rm -f /etc/hoist/address-check",
         );
     }
-    let text = std::fs::read_to_string(project.path("compose.yaml")).unwrap();
-    project.compose(&text.replace("count: 3", "count: 1").replace("count: 2", "count: 1"));
+    project.compose(&format!("{FILE}{SLOW_PAGE}").replace("count: 3", "count: 1"));
     project.hoist(&["up"]);
     holders(project, 1);
     assert!(in_host("cat /etc/hoist/keepalived.conf").contains("script /usr/libexec/keepalived/"));
