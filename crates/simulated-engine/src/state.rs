@@ -80,6 +80,8 @@ pub struct State {
     /// Whether containers with a healthcheck stay `starting`.
     holds_health: bool,
     has_streams: bool,
+    /// The host whose router knows no replica.
+    blind_router: Option<String>,
     loses_scale_down: bool,
     timeline: Option<timeline::Timeline>,
     measurements: measurements::Measurements,
@@ -131,6 +133,7 @@ impl State {
             changes: 0,
             holds_health: false,
             has_streams: false,
+            blind_router: None,
             loses_scale_down: false,
             timeline: None,
             measurements: measurements::Measurements::default(),

@@ -11,7 +11,7 @@ use crate::session::Session;
 use crate::step_context::StepContext;
 use crate::steps::images::private;
 use crate::wait::address_probe::ProbeOutcome;
-use crate::wait::{failure_log, routes, running};
+use crate::wait::{failure_log, routers, routes, running};
 use hoist_engine::{Observation, labels};
 use hoist_plan::Intent;
 
@@ -108,6 +108,12 @@ async fn all_serve(
         .services
         .iter()
         .filter(|found| others.contains(&found.id));
+    let all = services
+        .iter()
+        .filter_map(|name| observed.service(name))
+        .chain(others.clone());
+    let routed = all.filter(|found| found.replicas != Some(0) && found.labels.contains_key(labels::INGRESS));
+    let routed = Vec::from_iter(routed.map(|found| found.name.as_str()));
     let others = others.map(async |found| {
         let name = found.labels.get(labels::SERVICE).unwrap_or(&found.name);
         (name.as_str(), routes::until_served(context, name, found).await)
@@ -127,7 +133,8 @@ async fn all_serve(
         }
     }
     if failed.is_empty() {
-        return Ok(());
+        let routing = Box::pin(routers::until_all_route(context, &routed)).await;
+        return routing.map_err(|error| error.of_service(hoist_plan::ingress::NAME));
     }
     let skipped = Vec::new();
     Err(DeployError::Steps { failed, skipped })

@@ -4,17 +4,18 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 
 use super::condition::INTERVAL;
 use crate::error::StepError;
 use crate::step_context::StepContext;
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::observation::{ObservedTask, TaskState};
 use hoist_engine::{Engine, EngineError, Progress, WaitError, models};
 use hoist_plan::ingress::NAME;
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(15);
-/// How long the hosts may take to remove stopping replicas from DNS.
+/// How long the hosts may take to add replicas to DNS, or to remove stopping ones.
 const DNS_LIMIT: Duration = Duration::from_secs(10);
 /// HAProxy drops an address within this time after DNS has: see `resolvers.cfg.j2`.
 const DROPPED: Duration = Duration::from_secs(1);
@@ -70,6 +71,40 @@ impl Router {
             Err(_) => Err(format!("{} takes too long", self.engine.name)),
         }
     }
+}
+
+/// Waits until each router has a replica of these Swarm services, and warns of those that get none. A router
+/// learns of a replica on another host later than the one that has checked it.
+pub(crate) async fn until_all_route(context: &StepContext, names: &[&str]) -> Result<(), StepError> {
+    if names.is_empty() {
+        return Ok(());
+    }
+    let late = Mutex::new(Vec::new());
+    let check = || async {
+        let routers = running(context).await?.unwrap_or_default();
+        let reports = join_all(routers.iter().map(|router| router.engine.unserved())).await;
+        let mut late = late.lock();
+        late.clear();
+        for (router, report) in routers.iter().zip(reports) {
+            let unserved = report.logged().flatten().unwrap_or_default();
+            let lacking = names.iter().filter(|name| unserved.contains_key(**name));
+            late.extend(lacking.map(|name| (router.engine.name.clone(), *name)));
+        }
+        Ok::<_, EngineError>(match late.is_empty() {
+            true => Progress::Ready(()),
+            false => Progress::Pending(String::new()),
+        })
+    };
+    if let Err(WaitError::Failed(error)) = context.wait(NAME, DNS_LIMIT, INTERVAL).until(check).await? {
+        return Err(error.into());
+    }
+    for (host, name) in late.into_inner() {
+        context.events.warn_with(
+            format!("the router on {host} reaches no replica of `{name}`, so requests through it fail"),
+            "run `hoist doctor` to check the networks between the hosts",
+        );
+    }
+    Ok(())
 }
 
 /// Waits until the ingress sends nothing new to the stopping tasks of the Swarm service with this id.

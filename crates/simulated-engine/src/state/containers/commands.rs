@@ -68,7 +68,7 @@ impl State {
             return Some(self.answer_questions(questions));
         }
         if let ["bash", "-c", _, "ready", _] = &words[..] {
-            return Some(self.unserved().into_bytes());
+            return Some(self.unserved(host).into_bytes());
         }
         if let ["getent", _, name] = &words[..] {
             return Some(self.resolve(name).into_bytes());

@@ -120,7 +120,7 @@ impl State {
         if container.service == "hoist-ingress" && container.is_ready() {
             let mut report = own.container_report(details(container));
             report["State"]["Health"]["Log"] =
-                json!([{"Start": NEVER, "End": NEVER, "ExitCode": 0, "Output": self.unserved()}]);
+                json!([{"Start": NEVER, "End": NEVER, "ExitCode": 0, "Output": self.unserved(host)}]);
             return SimulatedResponse::ok(form("ContainerInspect", report, api)?);
         }
         let report = container.report(api, || {

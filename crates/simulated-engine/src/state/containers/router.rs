@@ -32,6 +32,11 @@ impl State {
         self.has_streams = true;
     }
 
+    /// Lets the router of a host report that it knows no replica, or ends that.
+    pub fn blind_router(&mut self, host: Option<&str>) {
+        self.blind_router = host.map(str::to_owned);
+    }
+
     /// Returns the addresses of `tasks.SERVICE` or `tasks.SERVICE.NETWORK`.
     pub(super) fn resolve(&self, name: &str) -> String {
         let all = self.hosts.values().flat_map(|host| host.containers.values());
@@ -48,14 +53,15 @@ impl State {
     }
 
     /// Returns the output of `provision/ingress/report.sh`.
-    pub(super) fn unserved(&self) -> String {
+    pub(super) fn unserved(&self, host: usize) -> String {
+        let is_blind = self.blind_router.as_ref().and_then(|own| self.hosts.get_index_of(own)) == Some(host);
         let entries = self.routed_services().into_iter().filter_map(|(name, routes)| {
             let mut own = self
                 .listening()
                 .filter(|found| found.is_ready() && found.service == name);
             let passes = own.any(|found| status(found) == "200" || !routes.contains("\"health\""));
             let port = routes.split("\"port\":").nth(1)?.split([',', '}']).next()?;
-            (!passes).then(|| format!(" {name}={port}"))
+            (!passes || is_blind).then(|| format!(" {name}={port}"))
         });
         format!("unserved:{}\n", String::from_iter(entries))
     }

@@ -39,6 +39,35 @@ impl Lab {
 }
 
 #[test]
+fn up_waits_for_each_router_and_names_a_blind_one() {
+    deployed(1, DB, "", async |lab| {
+        let (pool, mut usual) = (lab.world.pool.clone(), 0);
+        // The first update shows how long one takes.
+        for (longer, warnings) in [(0, 0), (5, 0), (60, 1)] {
+            let changed = DB.replace("x-ingress", &format!("environment: [V={longer}], x-ingress"));
+            lab.write(&changed, "");
+            pool.with(|state| state.blind_router(Some("lab-2")));
+            let (project, mut took) = (Arc::clone(&lab.project), 0);
+            let sees = async {
+                pass(usual + longer).await;
+                pool.with(|state| state.blind_router(None));
+            };
+            let up = lab.session.command("up", async |operator| {
+                let began = tokio::time::Instant::now();
+                let result = up::up(project, operator, &UpOptions::default()).await;
+                took = began.elapsed().as_secs();
+                result
+            });
+            let ending = tokio::join!(sees, up).1;
+            assert_eq!((ending, took >= usual + longer), (Ending::Succeeded, warnings == 0));
+            let warns = |line: &&String| line.contains("the router on lab-2 reaches no replica");
+            assert_eq!(pool.trace().iter().filter(warns).count(), warnings);
+            usual = if longer == 0 { took } else { usual };
+        }
+    });
+}
+
+#[test]
 fn old_routers_are_bounded_and_delay_no_command() {
     deployed(1, DB, "", async |lab| {
         lab.world.pool.with(State::open_streams);
