@@ -118,6 +118,8 @@ fn host_commands_work_while_services_run() {
     let hosts = project.hosts();
     assert_eq!(hosts.len(), 1);
     assert_eq!(nodes(&hosts[0]), ["lab-2 Ready Active manager"]);
+    let heartbeat = "--format={{.Swarm.Cluster.Spec.Dispatcher.HeartbeatPeriod}}";
+    assert_eq!(hosts[0].docker(&["info", heartbeat]), "2s");
     assert_eq!(running(&hosts, "page"), 3);
 
     hosts_are_replaced_only_on_request(&project);

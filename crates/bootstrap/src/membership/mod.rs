@@ -241,11 +241,11 @@ pub fn settle_managers<'a>(
     })
 }
 
+/// Sets the usual settings of the cluster, also after an interrupted change of its managers.
 async fn tune(manager: &Engine) -> Result<(), BootstrapError> {
     let settings = ClusterSettings {
         heartbeat_period: Some(HEARTBEAT),
         task_history_limit: Some(TASK_HISTORY),
-        // An interrupted promotion may have left other log settings.
         log: Some(LogSettings::USUAL),
     };
     let tuned = manager.tune_cluster(&settings).await;

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use super::carry_out::{HostScope, MembershipChange};
-use super::during;
 use super::leave::ask_to_leave;
 use super::observe::Participant;
+use super::{during, tune};
 use crate::BootstrapError;
 use futures_util::future::BoxFuture;
 use hoist_engine::nodes::{Availability, NodeChange};
@@ -96,6 +96,9 @@ pub(super) async fn change_members(
         progress: &|_, _| (),
     };
     let manager = change.run(managers).await?.manager;
+    if let Some(manager) = &manager {
+        tune(manager).await?;
+    }
     let stays = |(name, _): &(&String, &Engine)| leaving != Some(name.as_str());
     let others = engines.hosts.iter().filter(stays).map(|(_, engine)| engine);
     Ok(manager.map(|manager| manager.backed_by(others)))

@@ -371,6 +371,11 @@ async fn wait_until_empty(
         .wait_for("the drain", operator.service_timeout, INTERVAL)
         .until(|| async {
             let mut left = manager.tasks_on(node).await?;
+            // A host that has died meanwhile never reports the end of its replicas.
+            let has_died = |found: &ObservedNode| found.id == node && !found.ready && !found.unknown;
+            if drained.elapsed() > PENDING_LIMIT && manager.nodes().await?.iter().any(has_died) {
+                left.clear();
+            }
             if drained.elapsed() > of_routers {
                 old_routers::end(engines, manager, &left).await?;
                 left.retain(|task| !old_routers::is_old(task));

@@ -106,7 +106,7 @@ const DEFAULT_HEARTBEAT_NANOSECONDS: i64 = 5_000_000_000;
 pub struct ClusterSettings {
     /// Interval at which nodes report to the managers. A node that misses several reports counts as
     /// down. An interval that is longer than the engine's default of 5 s stays, because an operator
-    /// has chosen it for slow hosts.
+    /// has chosen it for slow hosts, unless it is [`Self::TEMPORARY_HEARTBEAT`].
     pub heartbeat_period: Option<Duration>,
     /// Number of ended tasks that the cluster keeps for each slot.
     pub task_history_limit: Option<i64>,
@@ -332,12 +332,16 @@ impl Engine {
 }
 
 impl ClusterSettings {
+    /// A long interval for the time of one change. The odd millisecond tells it from an operator's choice.
+    pub const TEMPORARY_HEARTBEAT: Duration = Duration::from_millis(15_001);
+
     fn apply(&self, spec: &mut models::SwarmSpec) {
         if let Some(period) = self.heartbeat_period {
-            let nanoseconds = i64::try_from(period.as_nanos()).unwrap_or(i64::MAX);
+            let nanoseconds = |period: Duration| i64::try_from(period.as_nanos()).unwrap_or(i64::MAX);
+            let is_chosen = |own| own > DEFAULT_HEARTBEAT_NANOSECONDS && own != nanoseconds(Self::TEMPORARY_HEARTBEAT);
             let current = &mut spec.dispatcher.get_or_insert_default().heartbeat_period;
-            if current.is_none_or(|current| current <= DEFAULT_HEARTBEAT_NANOSECONDS) {
-                *current = Some(nanoseconds);
+            if !current.is_some_and(is_chosen) {
+                *current = Some(nanoseconds(period));
             }
         }
         if let Some(limit) = self.task_history_limit {
@@ -416,9 +420,9 @@ mod tests {
             heartbeat_period: Some(Duration::from_secs(2)),
             ..ClusterSettings::default()
         };
-        for (before, after) in [(1, 2), (5, 2), (6, 6)] {
+        for (before, after) in [(1000, 2), (5000, 2), (6000, 6), (15_000, 15), (15_001, 2)] {
             let mut spec = models::SwarmSpec::default();
-            spec.dispatcher.get_or_insert_default().heartbeat_period = Some(before * 1_000_000_000);
+            spec.dispatcher.get_or_insert_default().heartbeat_period = Some(before * 1_000_000);
             settings.apply(&mut spec);
             assert_eq!(spec.dispatcher.unwrap().heartbeat_period, Some(after * 1_000_000_000));
         }

@@ -36,6 +36,8 @@ pub(super) enum DueChange {
     },
     /// A node registers with the leader, or its heartbeats are overdue.
     Heartbeat { node: String, timer: u64 },
+    /// A demoted node asks another manager.
+    EndOfStall(String),
     /// An election ends.
     Election { term: u64, favourite: Option<usize> },
 }
@@ -98,6 +100,7 @@ impl State {
                 change,
             } => self.change_process(host, &container, start, change),
             DueChange::Heartbeat { node, timer } => self.check_heartbeat(&node, timer),
+            DueChange::EndOfStall(node) => self.stall(&node, false),
             DueChange::Election { term, favourite } => self.end_election(term, favourite),
         }
     }

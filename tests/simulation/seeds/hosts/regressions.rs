@@ -61,9 +61,23 @@ fn no_engine_stops_if_a_manager_dies_during_the_drain() {
 }
 
 #[test]
+fn demoted_hosts_keep_their_replicas() {
+    for seed in 0..4 {
+        let planned = Planned {
+            command: HostCommand::Up,
+            faults: Vec::new(),
+            dying_host: None,
+            repeats_at_once: false,
+        };
+        let (report, _) = run_scenario(seed, HostScenario::RemoveHost, Some(planned));
+        assert_eq!(report.violations, [], "{}", report.trace.join("\n"));
+    }
+}
+
+#[test]
 fn removal_continues_after_the_engine_has_left() {
     // The managers are asked to rotate the join tokens between the leave and the node's removal.
-    let faults = [("POST /swarm/update", 0, Fault::Kill)];
+    let faults = [("POST /swarm/update", 2, Fault::Kill)];
     let (_, trace) = check(HostScenario::RemoveHost, &faults, None);
     assert!(trace.contains("POST /swarm/leave : ok") && !trace.contains("DELETE /nodes/"));
 }

@@ -19,6 +19,8 @@ pub(super) struct SimulatedNode {
     pub spec: Value,
     pub status: NodeStatus,
     pub session: Session,
+    /// Whether it waits for the answer of a manager that has stopped.
+    pub is_stalled: bool,
     /// Whether its engine has left the cluster. The node stays until a manager removes it.
     pub has_left: bool,
     meta: Meta,
@@ -49,6 +51,7 @@ impl SimulatedNode {
             spec: json!({"Labels": {}, "Role": "manager", "Availability": "active"}),
             status: NodeStatus::Ready,
             session: Session::Open,
+            is_stalled: false,
             has_left: false,
             meta,
         }
@@ -203,7 +206,8 @@ impl State {
         let id = self.node_id(host, wanted)?;
         let spec = form("NodeSpec", call.json()?, self.hosts[host].api)?;
         let node = &self.managed(host)?.nodes[&id];
-        if node.is_manager() && spec.text("Role") == "worker" {
+        let is_demoted = node.is_manager() && spec.text("Role") == "worker";
+        if is_demoted {
             self.check_demotion(node)?;
         }
         let meta = node.meta;
@@ -211,6 +215,9 @@ impl State {
         let meta = self.changed(meta);
         let node = &mut self.cluster_mut()?.nodes[&id];
         (node.spec, node.meta) = (spec, meta);
+        if is_demoted && self.is_timed() {
+            self.stall(&id, true);
+        }
         self.check_connections();
         self.nodes_changed();
         Ok(SimulatedResponse::Empty(200))

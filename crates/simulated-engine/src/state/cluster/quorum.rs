@@ -16,6 +16,8 @@ const ELECTION_TIMEOUT: RangeInclusive<i64> = 10_000..=20_000;
 const PROMPT_ELECTION: RangeInclusive<i64> = 500..=4000;
 /// How long a node takes to register with the leader, in milliseconds.
 const REGISTRATION: RangeInclusive<i64> = 50..=1500;
+/// How long a demoted node waits for its own manager before it asks another one, in milliseconds.
+const STALL: RangeInclusive<i64> = 5100..=5700;
 const HEARTBEAT_PERIOD: SignedDuration = SignedDuration::from_secs(5);
 
 pub(super) const NO_LEADER: &str = "The swarm does not have a leader. It's possible that too few managers are online. \
@@ -91,6 +93,19 @@ impl State {
         }
     }
 
+    /// Begins or ends the time in which a demoted node sends no heartbeat. A real one has it only sometimes.
+    pub(in crate::state) fn stall(&mut self, id: &str, is_stalled: bool) {
+        let Some(node) = self.cluster.as_mut().and_then(|cluster| cluster.nodes.get_mut(id)) else {
+            return;
+        };
+        node.is_stalled = is_stalled;
+        if is_stalled {
+            let delay = self.duration(STALL);
+            self.schedule(delay, DueChange::EndOfStall(id.to_owned()));
+        }
+        self.check_connections();
+    }
+
     /// Ends the work that exists only in the memory of the leader.
     fn lose_leader(&mut self) {
         let Some(cluster) = &mut self.cluster else {
@@ -149,7 +164,7 @@ impl State {
         let period = cluster.spec["Dispatcher"].duration("HeartbeatPeriod");
         let period = period.unwrap_or(HEARTBEAT_PERIOD);
         let changing = cluster.nodes.iter().filter_map(|(id, node)| {
-            let is_connected = !node.has_left && self.reaches_leader(node.host);
+            let is_connected = !node.has_left && !node.is_stalled && self.reaches_leader(node.host);
             let stays = match node.session {
                 Session::Open | Session::Opening(_) => is_connected,
                 Session::Expiring(_) => !is_connected,
