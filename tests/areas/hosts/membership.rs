@@ -6,14 +6,16 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use hoist_test_support::{LocalHost, Project, Running, run};
+use hoist_test_support::{LocalHost, Project, Running};
 
 use crate::shared::managers::{leading_host, lengthen_log};
 use crate::shared::projects::project;
 
-/// Time limit without an accepted change. An election takes seconds. Without a majority, or while a
-/// manager reads a long log, it takes a minute or does not end.
-const LONGEST_OUTAGE: Duration = Duration::from_secs(15);
+/// Time limit without an accepted change. An election takes up to 20 s. Without a majority, or while a
+/// manager reads the long log, it takes 90 s or does not end.
+const LONGEST_OUTAGE: Duration = Duration::from_secs(45);
+/// A demoted manager holds a call for 8 s while it stops. The others accept changes meanwhile.
+const CALL_LIMIT: Duration = Duration::from_secs(3);
 
 /// Changes the cluster repeatedly, through any manager that accepts the change.
 pub struct Writer {
@@ -33,7 +35,6 @@ impl Writer {
                 // If a removal failed, the config still exists, so each name is unique.
                 let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
                 let name = format!("change-{}", now.as_nanos());
-                let accepts = |host: &LocalHost, words: &[&str]| run(&mut host.command(words)).code == Some(0);
                 let accepting = hosts()
                     .into_iter()
                     .find(|host| accepts(host, &["config", "create", &name, &file]));
@@ -58,6 +59,17 @@ impl Writer {
         println!("{accepted} changes were accepted; the longest time without one was {longest:.1?}");
         (accepted, longest)
     }
+}
+
+fn accepts(host: &LocalHost, words: &[&str]) -> bool {
+    let (mut call, began) = (Running::start(&mut host.command(words)), Instant::now());
+    while call.is_running() && began.elapsed() < CALL_LIMIT {
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    if call.is_running() {
+        call.signal("-KILL");
+    }
+    call.wait().code == Some(0)
 }
 
 /// Changes the hosts of a cluster with a long Raft log, while another client changes the cluster
