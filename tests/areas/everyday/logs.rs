@@ -6,17 +6,23 @@ use hoist_test_support::{Running, docker, run};
 
 use crate::everyday::pool::{self, Pool};
 
+/// Checks that the output of `logs -t` is in the order of its times.
+fn assert_ordered(log: &str) {
+    let lines = Vec::from_iter(log.lines());
+    let time = |line: &str| line.split_whitespace().nth(2).map(str::to_owned);
+    for two in lines.windows(2) {
+        assert!(time(two[0]) <= time(two[1]), "`{}` follows `{}`", two[1], two[0]);
+    }
+}
+
 /// Checks the output of `logs -t` of replicas that count from 1. Returns the last number of each.
 fn counted(log: &str) -> BTreeMap<&str, usize> {
     let mut last = BTreeMap::new();
-    let mut latest = "";
     for line in log.lines() {
         let words: Vec<&str> = line.split_whitespace().collect();
-        let [name, "|", time, number] = words[..] else {
+        let [name, "|", _, number] = words[..] else {
             panic!("unexpected line: {line}")
         };
-        assert!(time >= latest, "`{line}` follows {latest}");
-        latest = time;
         let expected = last.entry(name).or_insert(0_usize);
         *expected += 1;
         assert_eq!(
@@ -44,7 +50,10 @@ fn long_logs_are_merged_and_selected() {
     let logs = |words: &[&str]| run(project.command(&["logs"]).args(words)).succeeds().stdout.clone();
     let all = logs(&["-t"]);
     assert_eq!(counted(&all), [("web-1", 6000), ("web-2", 6000)].into());
-    assert_eq!(counted(&logs(&["-ft"])), counted(&all));
+    let followed = logs(&["-ft"]);
+    assert_eq!(counted(&followed), counted(&all));
+    assert_ordered(&all);
+    assert_ordered(&followed);
     assert_eq!(logs(&["--index", "2", "-n", "1", "web"]), "web-2  | 6000\n");
     let line = all.lines().nth(7000).unwrap();
     let time = line.split_whitespace().nth(2).unwrap();
@@ -108,6 +117,8 @@ fn follow(pool: &Pool, replicas: usize, seconds: usize) -> u64 {
         "{replicas} replicas, {} lines, at most {peak} kB, and {data} kB without code",
         replicas * lines
     );
+    // A followed line that a busy host delivers late is printed late. The simulation checks their order.
+    assert_ordered(&stored.stdout);
     for result in [follower.wait(), stored] {
         let last: Vec<usize> = counted(&result.succeeds().stdout).into_values().collect();
         assert_eq!(last, vec![lines; replicas]);

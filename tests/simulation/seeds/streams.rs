@@ -46,7 +46,7 @@ async fn until_it_ends<T>(pool: &VirtualPool, command: impl Future<Output = T>) 
     pool.client("reader").run(limited).await.unwrap().unwrap()
 }
 
-/// Returns the sorted lines of `logs --follow`.
+/// Returns the lines of `logs --follow`.
 async fn followed_lines(selection: &Selection, operator: &Operator) -> Result<Vec<String>, DeployError> {
     let options = LogOptions {
         follow: true,
@@ -56,7 +56,6 @@ async fn followed_lines(selection: &Selection, operator: &Operator) -> Result<Ve
     while let Some(line) = logs.next().await.transpose()? {
         lines.push(format!("{} {}", line.host, line.text));
     }
-    lines.sort();
     Ok(lines)
 }
 
@@ -109,11 +108,30 @@ fn followed_logs_have_each_line_once_after_broken_answers() {
                 planned: vec![PlannedFault { call, skip, fault }],
                 ..Faults::default()
             });
-            let lines = until_it_ends(pool, followed_lines(&selection, &operator)).await;
+            let mut lines = until_it_ends(pool, followed_lines(&selection, &operator))
+                .await
+                .unwrap();
+            lines.sort();
             assert_eq!(pool.injected(), [fault]);
-            assert_eq!(lines.unwrap(), on_each_host(&["one", "two"]), "{fault:?}");
+            assert_eq!(lines, on_each_host(&["one", "two"]), "{fault:?}");
         });
     }
+}
+
+#[test]
+fn logs_that_begin_later_are_merged_in_order() {
+    without_shop(async |pool, state| {
+        let (selection, operator) = deploy(pool, state).await;
+        let restarts = async {
+            sleep(Duration::from_secs(10)).await;
+            for host in HOSTS {
+                restart_on(pool, host);
+                sleep(Duration::from_millis(5)).await;
+            }
+        };
+        let (lines, ()) = tokio::join!(until_it_ends(pool, followed_lines(&selection, &operator)), restarts);
+        assert_eq!(lines.unwrap()[6..], on_each_host(&["one", "two"]));
+    });
 }
 
 #[test]

@@ -239,6 +239,18 @@ mod tests {
     }
 
     #[test]
+    fn first_line_is_awaited_for_two_delays() {
+        let mut merge = Merge::new(Some(DELAY));
+        write(&mut merge, "old", 2);
+        merge.open("stalled");
+        merge.listed(Instant::now());
+        for expected in ["", "2"] {
+            merge.waited(DELAY);
+            assert_eq!(ready(&mut merge), expected);
+        }
+    }
+
+    #[test]
     fn slow_backlog_comes_before_newer_lines() {
         let mut merge = Merge::new(Some(DELAY));
         write(&mut merge, "short", 9);
