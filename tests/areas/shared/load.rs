@@ -34,6 +34,9 @@ pub struct Tally {
     pub failures_of_kept: u64,
     /// Connections that an address did not accept, so that the client tried the next one.
     pub failovers: u64,
+    /// New connections of such clients that ended without an answer while the port closed. They are no
+    /// failures: see "Changes without failed requests" in docs/manual/ingress.md.
+    pub resets_at_close: u64,
     /// Time, address and reason of the first failures.
     pub reasons: Vec<String>,
     /// Time and address of each failure.
@@ -209,17 +212,30 @@ impl Client {
         let offset = self.pause.mul_f64(fastrand::f64());
         let mut schedule = tokio::time::interval_at(tokio::time::Instant::now() + offset, self.pause);
         while !self.stop.load(Ordering::Relaxed) {
+            let is_new = kept.as_ref().is_none_or(SendRequest::is_closed);
             let asked = tokio::time::timeout(RESPONSE_TIMEOUT, self.ask(&mut kept)).await;
             let outcome = asked.unwrap_or_else(|_| Err("no answer in time".to_owned()));
             if outcome.is_err() {
                 kept = None;
             }
-            self.count(outcome);
+            match is_new && self.has_met_the_close(&outcome).await {
+                true => self.tally.lock().unwrap().resets_at_close += 1,
+                false => self.count(outcome),
+            }
             match self.others.is_empty() {
                 true => tokio::time::sleep(self.pause).await,
                 false => _ = schedule.tick().await,
             }
         }
+    }
+
+    async fn has_met_the_close(&self, outcome: &Result<String, String>) -> bool {
+        let is_reset = outcome.as_ref().is_err_and(|reason| reason.contains("ConnectionReset"));
+        if !is_reset || self.others.is_empty() {
+            return false;
+        }
+        let again = tokio::time::timeout(CONNECT_TIMEOUT, TcpStream::connect(&self.address)).await;
+        !matches!(again, Ok(Ok(_)))
     }
 
     fn count(&self, outcome: Result<String, String>) {
