@@ -1,6 +1,7 @@
 //! Attacks a pool as another user of the cloud, and from a container.
 
 use crate::shared::cloud::count;
+use crate::shared::expect::assert_has;
 use crate::shared::lab::{Lab, STOPS_AT_DOCKER};
 
 /// Asserts that the host reaches the metadata service, and that its containers do not. The lab has no
@@ -62,9 +63,10 @@ fn exposed_host_key_is_replaced(lab: &Lab) -> String {
     // Hoist needs the reload after it has stored both keys.
     lab.on(
         address,
-        "printf '#!/bin/sh\\nkill $PPID\\n' | sudo install /dev/stdin /usr/local/sbin/systemctl",
+        r#"printf '#!/bin/sh\n[ $1 = try-reload-or-restart ] && exec kill $PPID\nexec /usr/bin/systemctl "$@"\n' |
+            sudo install /dev/stdin /usr/local/sbin/systemctl"#,
     );
-    assert!(lab.fail(&["up"]).contains("replacing the SSH host key"));
+    assert_has(&lab.fail(&["up"]), &["replacing the SSH host key"]);
     lab.on(address, "sudo rm /usr/local/sbin/systemctl");
     lab.up_to_docker();
     let offered = lab.on(address, "ssh-keyscan 127.0.0.1");
