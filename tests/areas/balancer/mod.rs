@@ -39,6 +39,17 @@ fn assert_served(lab: &Lab, port: u16) {
     assert_eq!(client.trim(), CLIENT);
 }
 
+fn kill_up_at(lab: &Lab, moment: &str) {
+    let mut running = lab.begin(&["up"]);
+    assert!(
+        running.read_until(|line| line.contains(moment)),
+        "{moment}: {}",
+        running.wait()
+    );
+    running.kill();
+    lab.hoist(&["unlock"]);
+}
+
 #[test]
 fn amphora_outlives_each_host() {
     let lab = pool("publish_to: [10.201.0.0/30]", 3);
@@ -46,22 +57,7 @@ fn amphora_outlives_each_host() {
         &["plan"],
         &["load balancer", "trial-balancer", "hoist-trial:80", "web-3:80"],
     );
-    for moment in [
-        "network `trial-balancer`",
-        "router interface `trial-balancer`",
-        "load balancer `",
-        "balancer listener `",
-        "balancer member `",
-    ] {
-        let mut running = lab.begin(&["up"]);
-        assert!(
-            running.read_until(|line| line.contains(moment)),
-            "{moment}: {}",
-            running.wait()
-        );
-        running.kill();
-        lab.hoist(&["unlock"]);
-    }
+    kill_up_at(&lab, "balancer listener `");
     lab.cloud.faults(&[
         "octavia POST /healthmonitors 502 after",
         "octavia POST /members 409 before",
@@ -156,10 +152,20 @@ fn removal_loses_no_request(lab: &Lab) {
 }
 
 #[test]
-#[ignore = "soak: each host in turn under load"]
+#[ignore = "soak: many kills, and each host in turn under load"]
 fn reboots_and_replacements_lose_no_request() {
     let lab = pool("publish_to: [10.201.0.0/30]", 3);
+    for moment in [
+        "network `trial-balancer`",
+        "router interface `trial-balancer`",
+        "load balancer `",
+        "balancer listener `",
+        "balancer member `",
+    ] {
+        kill_up_at(&lab, moment);
+    }
     lab.succeed(&["up"]);
+    assert_eq!(balancers(&lab).len(), 1);
     assert_served(&lab, 80);
     planned(&lab, &["hosts", "patch", "--reboot"]);
     lab.edit("m1.small", "m1.medium");

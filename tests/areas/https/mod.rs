@@ -59,6 +59,7 @@ fn five_renewals_and_a_drain_fail_no_request() {
     project.hoist(&["plan", "--exit-code"]);
 
     let drained = hosts.iter().find(|host| !controller_on(host).is_empty()).unwrap();
+    measure_rest(drained);
     let clients = Clients::start(&site, Some(&drained.address));
     project.hoist(&["hosts", "drain", &drained.name]);
     sleep(Duration::from_secs(3));
@@ -148,7 +149,6 @@ fn repeated_down_and_up_and_a_restore_need_one_order() {
     site.hosts = site.project.hosts();
     site.ca.point("shop.test", &site.hosts[0].address);
     site.until_valid("shop.test", 0);
-    measure_rest(&site.hosts[0]);
     assert_eq!((site.ca.orders(), site.ca.count("201 /sign-me-up")), (1, 1));
 }
 

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use hoist_test_support::{CommandResult, LocalHost, Project, docker, isolated, pool_resources, run, wait_for};
 
-use crate::shared::engine_restarts::engines_restart_one_at_a_time;
 use crate::shared::load::{Load, Tally};
 use crate::shared::projects::project;
 
@@ -292,7 +291,6 @@ fn ingress_loses_no_request_when_the_pool_changes() {
     let tally = load.end();
     assert!(tally.requests > 0);
     assert_no_failures("an activated host", &tally);
-    engines_restart_one_at_a_time(&project);
     down_removes_ingress(&project);
 }
 

@@ -5,8 +5,11 @@ use std::time::{Duration, Instant};
 
 use hoist_test_support::{Line, LocalHost, Project, Running, get, inside};
 
-use crate::shared::engine_restarts::{UpdatePeriod, address, assert_failures_only_in_periods, deployed, load_on};
+use crate::shared::engine_restarts::{
+    COMPOSE, UpdatePeriod, address, assert_failures_only_in_periods, deployed, load_on,
+};
 use crate::shared::load::Load;
+use crate::shared::managers::leading_host;
 
 /// For each of the two commands.
 const KILLS: u32 = 10;
@@ -41,7 +44,8 @@ fn killed_rotations_continue_under_load() {
 
 #[test]
 fn lost_ca_key_is_replaced_over_ssh() {
-    let project = deployed("lost-ca");
+    let project = crate::shared::projects::project("lost-ca", &COMPOSE.replace("count: 3", "count: 2"));
+    project.hoist(&["up"]);
     for file in ["trust.json", "pool-key", "ca.pem", "ca-key.pem", "cert.pem", "key.pem"] {
         std::fs::remove_file(project.keys().join(file)).unwrap();
     }
@@ -80,7 +84,7 @@ fn lost_ca_key_is_replaced_over_ssh() {
     let before = keys(&hosts);
     project.hoist(&["pki", "rotate", "--host", &hosts[0].name]);
     let is_new = before.iter().zip(keys(&hosts)).map(|(before, after)| *before != after);
-    assert_eq!(Vec::from_iter(is_new), [true, false, false]);
+    assert_eq!(Vec::from_iter(is_new), [true, false]);
     assert_all_valid(&project);
 }
 
@@ -90,15 +94,13 @@ fn keys(hosts: &[LocalHost]) -> Vec<String> {
 }
 
 fn assert_all_valid(project: &Project) {
-    let status = project.hoist(&["pki", "status"]);
+    let (status, hosts) = (project.hoist(&["pki", "status"]), project.hosts());
     assert!(
-        status.matches(" valid ").count() == 5 && !status.contains("rotating"),
+        status.matches(" valid ").count() == hosts.len() + 2 && !status.contains("rotating"),
         "{status}"
     );
-    for host in project.hosts() {
-        let nodes = host.docker(&["node", "ls", "--format", "{{.Status}} {{.Availability}}"]);
-        assert_eq!(nodes, ["Ready Active"; 3].join("\n"));
-    }
+    let nodes = leading_host(&hosts).docker(&["node", "ls", "--format", "{{.Status}} {{.Availability}}"]);
+    assert_eq!(nodes, vec!["Ready Active"; hosts.len()].join("\n"));
 }
 
 /// Runs a command until it succeeds or, with `kill`, for up to 25 s. One host takes about as long.

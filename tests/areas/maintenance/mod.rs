@@ -4,23 +4,25 @@
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use hoist_test_support::{LocalHost, Project, docker, inside, isolated, run, wait_for};
+use hoist_test_support::{LocalHost, Project, docker, engine_start, inside, isolated, run, wait_for};
 
 use crate::shared::engine_restarts::{
-    COMPOSE, UpdatePeriod, add, address, assert_failures_only_in_periods, compose_on, deployed, deployed_from, load_on,
+    COMPOSE, UpdatePeriod, address, assert_failures_only_in_periods, compose_on, deployed, deployed_from, load_on,
     update_periods, version,
 };
 
 #[test]
-fn api_port_changes_under_load() {
+#[ignore = "soak: each change alone under load"]
+fn api_port_and_settings_change_under_load() {
     let project = deployed("port");
-    add(&project, "x-pool: {docker: {port: 2380}}");
-    update_periods(&project, &["up"]);
-    project.compose(COMPOSE);
-    update_periods(&project, &["up"]);
+    for settings in ["port: 2380", "", "daemon: {log-level: warn}"] {
+        project.compose(&format!("{COMPOSE}x-pool: {{docker: {{{settings}}}}}\n"));
+        restart_engines(&project);
+    }
 }
 
 #[test]
+#[ignore = "soak: each change alone under load"]
 fn certificates_are_renewed_and_hosts_reboot_under_load() {
     let project = deployed("reboot");
     let all = project.hosts();
@@ -60,7 +62,8 @@ fn engines_are_upgraded_under_load() {
     assert!(all.iter().all(|host| version(host).starts_with("26.")));
 }
 
-/// Without `HOSTS_DOCKER`, the newest engine is that of Debian's unstable suite.
+/// One `up` also changes the port, a setting and the certificates. Without `HOSTS_DOCKER`, the newest engine is
+/// that of Debian's unstable suite.
 #[test]
 fn pool_moves_from_26_to_the_newest_engine_under_load() {
     let older = compose_on("13");
@@ -86,12 +89,48 @@ fn pool_moves_from_26_to_the_newest_engine_under_load() {
     let major = full.rsplit(':').next().unwrap().split('.').next().unwrap();
     println!("the pool moves from Docker {} to {full}", version(&all[0]));
 
-    project.compose(&format!("{older}x-pool: {{docker: {{version: '{major}'}}}}\n"));
-    update_periods(&project, &["up"]);
-    assert!(all.iter().all(|host| version(host).starts_with(&format!("{major}."))));
+    all.iter().for_each(|host| shorten_certificate(&project, host));
+    let write = |more: &str| {
+        let settings = format!("version: '{major}', port: 2380, daemon: {{log-level: warn, {more}}}");
+        project.compose(&format!("{older}x-pool: {{docker: {{{settings}}}}}\n"));
+    };
+    write("");
+    restart_engines(&project);
+    let state = "docker info --format '{{.Debug}}'; ss -Hltn '( sport = 2376 or sport = 2380 )' | grep -o ':23[0-9]*'
+        openssl x509 -checkend 20000000 -noout -in /etc/hoist/pki/server.pem";
+    for host in &all {
+        assert!(version(host).starts_with(&format!("{major}.")));
+        assert_eq!(inside(&host.id, state), "false\n:2380\nCertificate will not expire");
+    }
     let again = project.stderr_of(0, &["up"]);
     assert!(again.contains("nothing to change"), "{again}");
     project.hoist(&["status"]);
+
+    // Engines reload this setting.
+    let before = starts(&all);
+    write("debug: true");
+    project.hoist(&["up"]);
+    assert_eq!(starts(&all), before);
+    assert!(inside(&all[0].id, state).starts_with("true"));
+}
+
+fn starts(hosts: &[LocalHost]) -> Vec<String> {
+    hosts.iter().map(|host| engine_start(&host.id)).collect()
+}
+
+/// Applies a file that restarts all engines, one at a time.
+fn restart_engines(project: &Project) {
+    let plan = project.hoist(&["plan"]);
+    assert!(plan.contains("they restart in this order"), "{plan}");
+    let hosts = project.hosts();
+    let before = starts(&hosts);
+    update_periods(project, &["up"]);
+    assert!(
+        before
+            .iter()
+            .zip(starts(&hosts))
+            .all(|(before, after)| *before != after)
+    );
 }
 
 /// systemd stays that of Debian 13, as in `setup/images/host`.
@@ -101,6 +140,7 @@ const ADD_UNSTABLE: &str = r"set -e
     printf 'Package: src:systemd\nPin: release a=unstable\nPin-Priority: -1\n' >/etc/apt/preferences.d/unstable";
 
 #[test]
+#[ignore = "soak: each host in turn under load"]
 fn hosts_are_replaced_under_load() {
     let project = deployed_from("replace", &compose_on("12"));
     project.compose(&COMPOSE.replace("hoist-test-host", "'debian:13'"));

@@ -33,18 +33,23 @@ fn killed_reboots_continue_without_a_failed_request() {
 }
 
 #[test]
-fn engine_updates_fail_no_request() {
-    update_engines(0);
+fn only_host_gets_a_newer_engine() {
+    update_engines(1, |project, words| drop(project.hoist(words)));
 }
 
 #[test]
 #[ignore = "soak: many kills"]
 fn killed_engine_updates_continue_without_a_failed_request() {
-    update_engines(kills());
+    update_engines(3, |project, words| {
+        // An update cannot be repeated like a reboot. It has about 14 stages, and some of them pass during
+        // the delay of a kill.
+        let killed = under_load(project, words, kills().div_ceil(7));
+        assert!(killed >= kills(), "the command has fewer stages than ROUNDS");
+    });
 }
 
-fn update_engines(kills: usize) {
-    let compose = compose_on("12");
+fn update_engines(count: usize, update: fn(&Project, &[&str])) {
+    let compose = compose_on("12").replace("count: 3", &format!("count: {count}"));
     let project = deployed_from("patch-engine", &compose);
     let hosts = project.hosts();
     assert!(hosts.iter().all(|host| version(host).starts_with("20.10")));
@@ -64,10 +69,7 @@ fn update_engines(kills: usize) {
     (project.run(&["hosts", "patch", "--engine", "99"])).fails(12, &["only these versions: 26."]);
     assert_eq!(starts(), before);
 
-    // An update cannot be repeated like a reboot. It has about 14 stages, and some of them pass during
-    // the delay of a kill.
-    let killed = under_load(&project, &words, kills.div_ceil(7));
-    assert!(killed >= kills, "the command has fewer stages than ROUNDS");
+    update(&project, &words);
     assert!(hosts.iter().all(|host| version(host).starts_with("26.")));
 
     let after = starts();
@@ -231,8 +233,9 @@ fn under_load(project: &Project, words: &[&str], times: usize) -> usize {
     }
     let (tally, took) = (load.end(), started.elapsed());
     println!(
-        "{words:?}: {killed} kills, {took:.0?}, {} requests, {} failed, {} connections to another address",
-        tally.requests, tally.failures, tally.failovers
+        "{words:?}: {killed} kills, {took:.0?}, {} requests, {} failed, {} reset as a port closed, \
+         {} connections to another address",
+        tally.requests, tally.failures, tally.resets_at_close, tally.failovers
     );
     assert_eq!(tally.failures, 0, "{:#?}", tally.reasons);
     assert_all_active(&hosts);

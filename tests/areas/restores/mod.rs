@@ -1,6 +1,6 @@
 //! Tests `backup restore --replace`, `backup cp`, and the question of `down --volumes`.
 
-use hoist_test_support::inside;
+use hoist_test_support::{CommandResult, inside};
 
 use crate::shared::alerts::Lab;
 use crate::shared::expect::assert_has;
@@ -59,8 +59,8 @@ fn assert_nothing_is_left(lab: &Lab) {
     assert_eq!(inside(&lab.project.hosts()[0].id, script), "");
 }
 
-#[test]
-fn lost_rows_return_and_no_failure_costs_the_live_ones() {
+/// Deploys the shop, and saves 1,000 rows.
+fn saved_shop() -> (Lab, S3) {
     let lab = Lab::new("replace", 1, 239);
     let s3 = S3::start(&lab);
     let settings = format!("repository: '{}', password: password, environment: s3", s3.repository);
@@ -70,6 +70,38 @@ fn lost_rows_return_and_no_failure_costs_the_live_ones() {
     lab.hoist("up");
     sql(&lab, "insert into orders select generate_series(1, 1000)");
     lab.hoist("backup now");
+    (lab, s3)
+}
+
+fn kill_at(lab: &Lab, text: &str, signal: &str) -> CommandResult {
+    let words = Vec::from_iter(REPLACE.split(' '));
+    lab.project.signal_when(text, signal, &words)
+}
+
+/// Replaces 10 rows with the saved ones, and takes that back.
+fn replace_and_take_back(lab: &Lab) {
+    let said = lab.hoist(REPLACE);
+    assert_eq!(rows(lab), "1000");
+    lab.hoist(commands(&said, "backup restore")[0]);
+    assert_eq!(rows(lab), "10");
+}
+
+#[test]
+#[ignore = "soak: many kills"]
+fn replacement_is_completed_after_a_kill_at_each_stage() {
+    let (lab, _s3) = saved_shop();
+    sql(&lab, "delete from orders where id > 10");
+    for moment in ["has loaded its dump", "stopping", "swapping", "saving the replaced"] {
+        println!("killed at `{moment}`");
+        kill_at(&lab, moment, "-KILL");
+        replace_and_take_back(&lab);
+    }
+    assert_nothing_is_left(&lab);
+}
+
+#[test]
+fn lost_rows_return_and_no_failure_costs_the_live_ones() {
+    let (lab, s3) = saved_shop();
     let packs = lab.run("run --rm hoist-backup list packs").succeeds().stdout.clone();
     lab.hoist("backup cp --dump rows .");
     assert!(
@@ -82,10 +114,6 @@ fn lost_rows_return_and_no_failure_costs_the_live_ones() {
     let host = lab.project.hosts().remove(0);
     let replica = host.running("db");
     let is_as_before = || host.running("db") == replica && rows(&lab) == "10";
-    let kill_at = |text, signal| {
-        lab.project
-            .signal_when(text, signal, &Vec::from_iter(REPLACE.split(' ')))
-    };
     let plan = lab.hoist(&format!("{REPLACE} --dry-run"));
     assert_has(
         &plan,
@@ -95,10 +123,10 @@ fn lost_rows_return_and_no_failure_costs_the_live_ones() {
             "routes of service `web`",
         ],
     );
-    kill_at("restoring volume", "-KILL");
+    kill_at(&lab, "restoring volume", "-KILL");
     assert!(is_as_before());
     assert_has(&lab.hoist("up"), &["nothing to change"]);
-    kill_at("restoring volume", "-INT").exits(130);
+    kill_at(&lab, "restoring volume", "-INT").exits(130);
     assert_nothing_is_left(&lab);
     let damage = || packs.lines().for_each(|id| s3.damage(&format!("data/{id:.2}/{id}")));
     damage();
@@ -124,28 +152,15 @@ fn lost_rows_return_and_no_failure_costs_the_live_ones() {
     lab.hoist(back);
     assert_eq!(rows(&lab), "10");
 
-    for moment in [
-        "has loaded its dump",
-        "stopping",
-        "swapping",
-        "updating",
-        "saving the replaced",
-    ] {
-        kill_at(moment, "-KILL");
-        if moment == "updating" {
-            lab.run(back).fails(15, &["has not finished"]);
-        }
-        let said = lab.hoist(REPLACE);
-        assert_eq!(rows(&lab), "1000", "{moment}");
-        lab.hoist(commands(&said, "backup restore")[0]);
-        assert_eq!(rows(&lab), "10", "{moment}");
-    }
+    kill_at(&lab, "updating", "-KILL");
+    lab.run(back).fails(15, &["has not finished"]);
+    replace_and_take_back(&lab);
     assert_nothing_is_left(&lab);
     let count = lab.list("backup").len();
     lab.hoist(commands(&said, "run")[0]);
     assert_eq!(lab.list("backup").len(), count - 1);
 
-    kill_at("restoring volume", "-KILL");
+    kill_at(&lab, "restoring volume", "-KILL");
     for (answer, code, volumes) in [("", 130, 1), ("y", 0, 0)] {
         let mut terminal = Terminal::start(lab.project.command(&["down", "--volumes"]));
         terminal

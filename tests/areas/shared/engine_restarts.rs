@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use hoist_test_support::{LocalHost, Project, Running, engine_start, inside};
+use hoist_test_support::{LocalHost, Project, Running, inside};
 
 use crate::shared::load::{Load, Tally};
 use crate::shared::managers::lengthen_log;
@@ -92,33 +92,6 @@ pub fn assert_failures_only_in_periods(change: &str, tally: &Tally, periods: &[U
         tally.failed_at.len() - unannounced
     );
     assert_eq!(unannounced, 0, "{:#?}", tally.reasons);
-}
-
-/// Appends text to the Compose file.
-pub fn add(project: &Project, text: &str) {
-    let compose = std::fs::read_to_string(project.folder().join("compose.yaml")).unwrap();
-    project.compose(&format!("{compose}{text}\n"));
-}
-
-/// Changes a setting that requires a restart of the engines, and then one that does not.
-pub fn engines_restart_one_at_a_time(project: &Project) {
-    add(project, "x-pool: {docker: {daemon: {log-level: warn}}}");
-    let plan = project.hoist(&["plan"]);
-    assert!(
-        plan.contains("if engines have to restart, they restart in this order"),
-        "{plan}"
-    );
-    let hosts = project.hosts();
-    let starts = || -> Vec<String> { hosts.iter().map(|host| engine_start(&host.id)).collect() };
-    let before = starts();
-    update_periods(project, &["up"]);
-    let after = starts();
-    assert!(before.iter().zip(&after).all(|(before, after)| before != after));
-
-    let compose = std::fs::read_to_string(project.folder().join("compose.yaml")).unwrap();
-    project.compose(&compose.replace("log-level: warn", "log-level: warn, debug: true"));
-    project.hoist(&["up"]);
-    assert_eq!(starts(), after);
 }
 
 /// Returns the engine version according to the host's own client.

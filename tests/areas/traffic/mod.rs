@@ -68,8 +68,7 @@ impl Shop {
     }
 }
 
-#[test]
-fn requests_through_three_hosts_are_counted_and_judged() {
+fn deployed() -> Shop {
     let mut project = Project::new(env!("CARGO_BIN_EXE_hoist"), "traffic").removed_at_end();
     let hooks = Webhooks::start(&crate::shared::ca::own_address(
         &project.cleanup,
@@ -85,8 +84,13 @@ fn requests_through_three_hosts_are_counted_and_judged() {
         .run_with(&[("TOKEN", "short")], &["up"])
         .fails(9, &["16 or more"]);
     project.hoist(&["up"]);
+    Shop { project, hooks }
+}
+
+#[test]
+fn requests_through_three_hosts_are_counted_and_judged() {
     run_parts(
-        &Shop { project, hooks },
+        &deployed(),
         &[
             ("counts", counts_outlive_the_routers),
             ("metrics", metrics_need_the_token_and_the_network),
@@ -94,7 +98,6 @@ fn requests_through_three_hosts_are_counted_and_judged() {
             ("worse", releases::worse_version_is_rolled_back),
             ("killed", releases::interrupted_watch_is_repeated),
             ("pages", releases::equal_version_stays_and_has_its_figures),
-            ("lost", history_outlives_the_host_of_the_controller),
             ("without", routers_count_without_the_controller),
         ],
     );
@@ -205,7 +208,13 @@ fn access_log_names_the_replica(shop: &Shop) {
     shop.project.hoist(&["up"]);
 }
 
-fn history_outlives_the_host_of_the_controller(shop: &Shop) {
+#[test]
+#[ignore = "soak: five minutes on a real clock"]
+fn history_outlives_the_host_of_the_controller() {
+    let shop = deployed();
+    let load = shop.load("shop.test", "/", 200);
+    until("counted requests", 60, || shop.counted("shop.test:80")[0] > 0);
+    load.end();
     let (lost, others): (Vec<_>, Vec<_>) = shop
         .project
         .hosts()
@@ -227,7 +236,6 @@ fn history_outlives_the_host_of_the_controller(shop: &Shop) {
             .stderr_of(0, &["traffic"])
             .contains(&format!("`{}` are missing", lost[0].name))
     );
-    shop.project.hoist(&["up"]);
 }
 
 fn routers_count_without_the_controller(shop: &Shop) {

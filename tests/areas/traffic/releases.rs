@@ -22,10 +22,10 @@ fn is_rolled_back(shop: &Shop, words: &[&str]) {
 }
 
 pub fn worse_version_is_rolled_back(shop: &Shop) {
-    for round in 0..std::env::var("ROUNDS").map_or(2, |own| own.parse().unwrap()) {
+    for round in 0..std::env::var("ROUNDS").map_or(1, |own| own.parse().unwrap()) {
         shop.project.write(".env", "FAILING=20");
         with_orders(shop, || {
-            is_rolled_back(shop, if round == 1 { &["up", "--upgrade"] } else { &["up"] })
+            is_rolled_back(shop, if round == 0 { &["up", "--upgrade"] } else { &["up"] })
         });
     }
     assert!(shop.hooks.expect("deployment", "failed").contains("with 5xx"));

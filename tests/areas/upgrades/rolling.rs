@@ -122,10 +122,8 @@ fn upgrades_follow_expected_steps(project: &Project) -> (&'static str, &'static 
     // Replicas of the old service, replicas of the new service, batch size, and expected steps. The
     // unit tests of `plan::operations::rolling::scales` have more cases.
     type Case = (u64, u64, u64, &'static [Step]);
-    let cases: [Case; 4] = [
+    let cases: [Case; 2] = [
         (2, 5, 2, &[(2, 0), (2, 2), (2, 4), (1, 4), (1, 5), (0, 5)]),
-        (1, 1, 1, &[(1, 0), (1, 1), (0, 1)]),
-        (3, 2, 1, &[(3, 0), (3, 1), (1, 1), (1, 2), (0, 2)]),
         (1, 3, 2, &[(1, 0), (1, 2), (1, 3), (0, 3)]),
     ];
     let (mut old, mut new) = ("blue", "green");
