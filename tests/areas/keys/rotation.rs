@@ -5,11 +5,8 @@ use std::time::{Duration, Instant};
 
 use hoist_test_support::{Line, LocalHost, Project, Running, get, inside};
 
-use crate::shared::engine_restarts::{
-    COMPOSE, UpdatePeriod, address, assert_failures_only_in_periods, deployed, load_on,
-};
+use crate::shared::engine_restarts::{UpdatePeriod, address, assert_failures_only_in_periods, deployed, load_on};
 use crate::shared::load::Load;
-use crate::shared::managers::leading_host;
 
 /// For each of the two commands.
 const KILLS: u32 = 10;
@@ -44,8 +41,7 @@ fn killed_rotations_continue_under_load() {
 
 #[test]
 fn lost_ca_key_is_replaced_over_ssh() {
-    let project = crate::shared::projects::project("lost-ca", &COMPOSE.replace("count: 3", "count: 2"));
-    project.hoist(&["up"]);
+    let project = deployed("lost-ca");
     for file in ["trust.json", "pool-key", "ca.pem", "ca-key.pem", "cert.pem", "key.pem"] {
         std::fs::remove_file(project.keys().join(file)).unwrap();
     }
@@ -84,7 +80,7 @@ fn lost_ca_key_is_replaced_over_ssh() {
     let before = keys(&hosts);
     project.hoist(&["pki", "rotate", "--host", &hosts[0].name]);
     let is_new = before.iter().zip(keys(&hosts)).map(|(before, after)| *before != after);
-    assert_eq!(Vec::from_iter(is_new), [true, false]);
+    assert_eq!(Vec::from_iter(is_new), [true, false, false]);
     assert_all_valid(&project);
 }
 
@@ -94,13 +90,15 @@ fn keys(hosts: &[LocalHost]) -> Vec<String> {
 }
 
 fn assert_all_valid(project: &Project) {
-    let (status, hosts) = (project.hoist(&["pki", "status"]), project.hosts());
+    let status = project.hoist(&["pki", "status"]);
     assert!(
-        status.matches(" valid ").count() == hosts.len() + 2 && !status.contains("rotating"),
+        status.matches(" valid ").count() == 5 && !status.contains("rotating"),
         "{status}"
     );
-    let nodes = leading_host(&hosts).docker(&["node", "ls", "--format", "{{.Status}} {{.Availability}}"]);
-    assert_eq!(nodes, vec!["Ready Active"; hosts.len()].join("\n"));
+    for host in project.hosts() {
+        let nodes = host.docker(&["node", "ls", "--format", "{{.Status}} {{.Availability}}"]);
+        assert_eq!(nodes, ["Ready Active"; 3].join("\n"));
+    }
 }
 
 /// Runs a command until it succeeds or, with `kill`, for up to 25 s. One host takes about as long.
