@@ -109,6 +109,8 @@ fn pool_moves_from_26_to_the_newest_engine_under_load() {
     // Engines reload this setting.
     let before = starts(&all);
     write("debug: true");
+    let plan = project.hoist(&["plan"]);
+    assert!(plan.contains("they restart in this order"), "{plan}");
     project.hoist(&["up"]);
     assert_eq!(starts(&all), before);
     assert!(inside(&all[0].id, state).starts_with("true"));
@@ -120,8 +122,6 @@ fn starts(hosts: &[LocalHost]) -> Vec<String> {
 
 /// Applies a file that restarts all engines, one at a time.
 fn restart_engines(project: &Project) {
-    let plan = project.hoist(&["plan"]);
-    assert!(plan.contains("they restart in this order"), "{plan}");
     let hosts = project.hosts();
     let before = starts(&hosts);
     update_periods(project, &["up"]);
