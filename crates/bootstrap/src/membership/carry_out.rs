@@ -16,7 +16,7 @@ use super::leave::{ask_to_leave, leave};
 use super::next_step::{EngineState, MembershipBlocker, MembershipStep, NodeState, Pending, next_step};
 use super::observe::{AbsentHosts, Membership, Participant, observe, observe_known};
 use super::stored_state::stored_state_of;
-use super::{HEARTBEAT, OnHostProgress, listen};
+use super::{OnHostProgress, listen, slow_heartbeat};
 use crate::docker::restart::restart_unused_engine;
 use crate::{BootstrapError, BootstrapProgress, ReadyHost};
 use hoist_compose::model::PoolNetworks;
@@ -471,22 +471,6 @@ impl From<EngineError> for StepStartError {
     fn from(error: EngineError) -> StepStartError {
         StepStartError::Engine(error)
     }
-}
-
-/// Keeps a demoted node from counting as down, until [`super::tune`] restores the heartbeat.
-///
-/// Its manager takes up to 8 s to stop, and the node asks only that one meanwhile. It then pauses twice
-/// for up to 8 s before it reaches another (*swarmkit, agent*).
-async fn slow_heartbeat(manager: &Engine) -> Result<(), EngineError> {
-    let settings = ClusterSettings {
-        heartbeat_period: Some(ClusterSettings::TEMPORARY_HEARTBEAT),
-        ..ClusterSettings::default()
-    };
-    if manager.tune_cluster(&settings).await? {
-        // A node gets its longer time limit with its next heartbeat.
-        tokio::time::sleep(HEARTBEAT * 3 / 2).await;
-    }
-    Ok(())
 }
 
 fn log(log: LogSettings) -> ClusterSettings {

@@ -241,6 +241,22 @@ pub fn settle_managers<'a>(
     })
 }
 
+/// Keeps a demoted node from counting as down, until [`tune`] restores the heartbeat.
+///
+/// Its manager takes up to 8 s to stop, and the node asks only that one meanwhile. It then pauses twice
+/// for up to 8 s before it reaches another (*swarmkit, agent*).
+async fn slow_heartbeat(manager: &Engine) -> Result<(), EngineError> {
+    let settings = ClusterSettings {
+        heartbeat_period: Some(ClusterSettings::TEMPORARY_HEARTBEAT),
+        ..ClusterSettings::default()
+    };
+    if manager.tune_cluster(&settings).await? {
+        // A node gets its longer time limit with its next heartbeat.
+        tokio::time::sleep(HEARTBEAT * 3 / 2).await;
+    }
+    Ok(())
+}
+
 /// Sets the usual settings of the cluster, also after an interrupted change of its managers.
 async fn tune(manager: &Engine) -> Result<(), BootstrapError> {
     let settings = ClusterSettings {
