@@ -1,8 +1,8 @@
 //! Continues an update that the cluster has paused although no replica has a fault.
 //!
 //! With `stop-first`, a host prepares a replica while its predecessor stops. The order to start cancels that work,
-//! and the host repeats it. With the containerd store, the host may mistake the cancellation for an error, and
-//! reject the replica (*swarmkit, agent*: `exec.Do`).
+//! and the host repeats it. With the containerd store, or while it joins a network, the host may mistake the
+//! cancellation for an error, and reject the replica (*swarmkit, agent*: `exec.Do`).
 
 use std::time::Duration;
 
@@ -15,10 +15,15 @@ use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
 /// Swarm ignores an unchanged specification until the paused update has ended, which includes its last `delay`.
 const UPDATE_ENDS: Duration = Duration::from_secs(1);
 
-pub(super) fn is_aborted(task: &ObservedTask) -> bool {
-    task.error
-        .as_ref()
-        .is_some_and(|error| error.contains("context canceled"))
+/// Returns whether the host has aborted the start of one of the `ended` tasks. A cancelled wait for a network ends with
+/// the error of a full network (*moby*: `waitNodeAttachments`). Only a full one also fails the replica's next attempt.
+pub(super) fn is_aborted(task: &ObservedTask, ended: &[ObservedTask]) -> bool {
+    let says = |task: &ObservedTask, part| task.error.as_ref().is_some_and(|error| error.contains(part));
+    let lacks_network = |task: &ObservedTask| says(task, "node is missing network attachments");
+    let is_same_replica =
+        |other: &&ObservedTask| other.slot == task.slot && (task.slot.is_some() || other.node_id == task.node_id);
+    let mut other_attempts = ended.iter().filter(is_same_replica).filter(|other| other.id != task.id);
+    says(task, "context canceled") || lacks_network(task) && !other_attempts.any(lacks_network)
 }
 
 #[derive(Default)]
@@ -38,7 +43,7 @@ impl Resumption {
         ended: &[ObservedTask],
     ) -> Result<bool, StepError> {
         let since = self.running_since.take().unwrap_or_else(Instant::now);
-        let aborted = || ended.iter().filter(|task| is_aborted(task));
+        let aborted = || ended.iter().filter(|task| is_aborted(task, ended));
         let Some(id) = aborted().next().map(|task| &task.service_id) else {
             return Ok(false);
         };

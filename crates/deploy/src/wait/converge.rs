@@ -157,7 +157,8 @@ async fn until_up(
         if !old.is_empty() && Box::pin(resumption.attend(context, service, &tasks, &now.ended)).await? {
             (settled, requested) = (false, Instant::now());
         }
-        now.ended.retain(|task| !is_aborted(task));
+        let ended = now.ended.clone();
+        now.ended.retain(|task| !is_aborted(task, &ended));
         if settled
             && planned
                 .spec
@@ -187,7 +188,7 @@ async fn until_up(
         if let Some(task) = now.given_up.as_ref().or_else(again_and_again) {
             return Err(failure(context, planned, task).await);
         }
-        check_blocked(context, planned, id, &tasks, &now.ended, &mut watch).await?;
+        check_blocked(context, planned, id, &tasks, &ended, &mut watch).await?;
         // Keep waiting while an old replica is stopping.
         let all_keep_running = now.old as u64 == now.kept && now.running + now.kept >= desired;
         let enough = now.running == 0 || all_keep_running;

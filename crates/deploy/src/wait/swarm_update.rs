@@ -40,9 +40,9 @@ pub(crate) async fn find(
             service: planned.service.clone(),
         }));
     }
-    let paused = service.update_state.as_deref() == Some("paused") && !ended.iter().all(is_aborted);
+    let paused = service.update_state.as_deref() == Some("paused") && !ended.iter().all(|task| is_aborted(task, ended));
     if paused || is_rolled_back(&service) {
-        let task = ended.iter().min_by_key(|task| is_aborted(task));
+        let task = ended.iter().min_by_key(|task| is_aborted(task, ended));
         return Ok(Some(explain(context, &planned.service, &service, task).await?));
     }
     Ok(None)

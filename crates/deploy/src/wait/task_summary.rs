@@ -58,7 +58,7 @@ pub(super) fn summarize(
         .find_map(|task| task.error.clone().filter(|error| error.contains("no suitable node")));
     let message = ended
         .iter()
-        .find(|task| !is_aborted(task))
+        .find(|task| !is_aborted(task, &ended))
         .map(why_it_ended)
         .or_else(|| no_host.as_deref().map(no_host_yet))
         .or_else(|| (replicas.completed > 0).then(|| format!("{} completed", replicas.completed)))

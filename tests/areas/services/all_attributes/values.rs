@@ -67,9 +67,10 @@ const ALTERNATIVES: &[&str] = &[
     "stop_",
 ];
 
-/// Attributes that need a service of their own, because they limit or change others.
+/// Attributes that need a service of their own, because they limit or change others. With `failure_action: rollback`,
+/// one start that the engine aborts would undo them.
 const ALONE: &str = "network_mode privileged container_name scale deploy.replicas deploy.mode \
-    deploy.update_config.order deploy.rollback_config.order";
+    deploy.update_config.failure_action deploy.update_config.order deploy.rollback_config.order";
 
 /// Returns whether the attribute begins with one of the names. `$` matches its end.
 fn is_one_of(case: &Case, names: &str) -> bool {

@@ -326,9 +326,13 @@ fn hook_starts_again_if_the_engine_fails_to_mount_secrets() {
 #[test]
 fn update_continues_after_the_engine_aborts_a_start() {
     let aborted = "Canceled: context canceled";
+    let no_network = "node is missing network attachments, ip addresses may be exhausted";
     for (replicas, pace, errors, failure) in [
         (1, "", &[aborted][..], None),
         (3, "", &[aborted], None),
+        (3, "", &[no_network], None),
+        (3, "parallelism: 0", &[no_network; 3], None),
+        (3, "", &[no_network; 2], Some("may be exhausted; 2 of 3 replicas")),
         (3, "delay: 20s", &[aborted], None),
         (3, "parallelism: 0", &[aborted; 3], None),
         (3, "", &[aborted, "no such file"], Some("no such file; 2 of 3 replicas")),
