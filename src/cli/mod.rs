@@ -19,6 +19,7 @@ pub(crate) mod interrupt;
 mod log;
 pub(crate) mod options;
 pub mod panic;
+pub(crate) mod passphrase;
 pub(crate) mod plugin;
 pub(crate) mod project;
 pub mod refusals;

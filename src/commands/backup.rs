@@ -13,11 +13,11 @@ use crate::cli::options::waiting::WaitFlags;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::commands::jobs;
-use crate::commands::save_file::restoring::restore_chosen;
 use crate::ui::jobs as shown;
 use crate::ui::output::Output;
 use hoist_deploy::commands::backup::{self, SnapshotChoice, SnapshotPart};
 use hoist_deploy::commands::jobs::ScheduledJob;
+use hoist_deploy::commands::restore::restore_chosen;
 use hoist_engine::jobs::BACKUP;
 
 /// List, start, restore and verify the backups of `x-backup`.

@@ -1,12 +1,13 @@
 //! Implements `hoist hosts`. The module `change` contains the commands that change hosts.
 
 mod change;
+mod patch;
+mod survive;
 
 use std::os::unix::process::CommandExt;
 
 use clap::{Args, Subcommand};
 
-use super::{patch, survive};
 use crate::bootstrap;
 use crate::cli::dry_run;
 use crate::cli::error::CliError;

@@ -3,14 +3,14 @@
 use clap::{Args, ValueEnum};
 
 use crate::cli::error::CliError;
+use crate::cli::options::failures::{self, FailureFlags};
 use crate::cli::project;
 use crate::cli::settings::Settings;
-use crate::commands::survive::failures::{self, FailureFlags};
-use crate::commands::survive::output as survival;
-use crate::commands::survive::survival::Survival;
 use crate::ui::output::{Output, Stream};
 use crate::ui::plan as shown;
+use crate::ui::survival;
 use hoist_compose::Project;
+use hoist_deploy::commands::survive::survival::Survival;
 use hoist_plan::resources::images::ImageOptions;
 use hoist_plan::{Intent, Plan, UpOptions};
 
@@ -97,7 +97,7 @@ pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output
     let plan = hoist_deploy::commands::plan_up::plan(&project, &operator, &intent, |plan| print(plan, None)).await?;
     let mut predicted = None;
     if let Some(at_once) = arguments.survive {
-        let pool = super::survive::run::model(&project, &operator, Some(&plan)).await?;
+        let pool = hoist_deploy::commands::survive::model(&project, &operator, Some(&plan)).await?;
         predicted = Some(arguments.failures.predict(&pool, at_once)?);
     }
     print(&plan, predicted.as_ref());

@@ -7,14 +7,14 @@ use clap::{ArgGroup, Args};
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
 use crate::cli::options::waiting::WaitFlags;
+use crate::cli::passphrase;
 use crate::cli::project;
 use crate::cli::settings::Settings;
-use crate::commands::save_file::file::Identities;
-use crate::commands::save_file::inventory::lost_volumes;
-use crate::commands::save_file::output as shown;
-use crate::commands::save_file::passphrase;
-use crate::commands::save_file::restoring;
+use crate::ui::backup as shown;
 use crate::ui::output::Output;
+use hoist_deploy::commands::restore;
+use hoist_deploy::commands::save_file::file::Identities;
+use hoist_deploy::commands::save_file::inventory::lost_volumes;
 
 /// Restore all projects of a file from `hoist save` onto the hosts of a Compose file.
 ///
@@ -57,9 +57,9 @@ pub async fn restore(arguments: RestoreArguments, settings: &Settings, output: &
         None => identities(&arguments.identity.unwrap_or_default())?,
     };
     let inventory = if arguments.check {
-        restoring::check(&arguments.backup, &identities).await?
+        restore::check(&arguments.backup, &identities).await?
     } else if settings.dry_run {
-        let mut inventory = restoring::check(&arguments.backup, &identities).await?;
+        let mut inventory = restore::check(&arguments.backup, &identities).await?;
         if !arguments.volume.is_empty() {
             let project = project::load_to_deploy(settings, output)?;
             lost_volumes::select(&project, &mut inventory, &arguments.volume)
@@ -71,14 +71,14 @@ pub async fn restore(arguments: RestoreArguments, settings: &Settings, output: &
         let progress = settings.progress(output);
         let operator = arguments.waiting.operator(settings, progress.events());
         let outcome =
-            restoring::restore_volumes(&project, &operator, &arguments.backup, &identities, &arguments.volume).await;
+            restore::restore_volumes(&project, &operator, &arguments.backup, &identities, &arguments.volume).await;
         progress.finish();
         outcome?
     } else {
         let target = project::load_with(&[], settings, output)?;
         let progress = settings.progress(output);
         let operator = arguments.waiting.operator(settings, progress.events());
-        let outcome = restoring::restore(&target, &operator, &arguments.backup, &identities).await;
+        let outcome = restore::restore(&target, &operator, &arguments.backup, &identities).await;
         progress.finish();
         outcome?
     };

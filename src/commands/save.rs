@@ -8,13 +8,13 @@ use crate::cli::dry_run;
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
 use crate::cli::options::lock::LockArguments;
+use crate::cli::passphrase;
 use crate::cli::project;
 use crate::cli::settings::Settings;
-use crate::commands::save_file::file::Recipients;
-use crate::commands::save_file::output as shown;
-use crate::commands::save_file::passphrase;
-use crate::commands::save_file::saving::{self, SaveOptions};
+use crate::ui::backup as shown;
 use crate::ui::output::Output;
+use hoist_deploy::commands::save::{self, SaveOptions};
+use hoist_deploy::commands::save_file::file::Recipients;
 
 /// Save all projects of the pool, with their data, in one encrypted file.
 ///
@@ -83,7 +83,7 @@ pub async fn save(arguments: SaveArguments, settings: &Settings, output: &Output
     }
     let progress = settings.progress(output);
     let operator = arguments.lock.apply(settings.operator(progress.events(), None));
-    let outcome = saving::save(&project, &operator, &arguments.backup, recipients, options).await;
+    let outcome = save::save(&project, &operator, &arguments.backup, recipients, options).await;
     progress.finish();
     let inventory = outcome?;
     output.data(&(arguments.format).choose(shown::table(&inventory), shown::json(&inventory))?);

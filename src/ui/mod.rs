@@ -3,10 +3,14 @@
 //! The only I/O is writing to the streams of [`Output`], and the screen of [`monitor`].
 
 pub mod audit;
+pub mod backup;
 pub mod diagnostics;
+pub mod doctor;
+pub mod drill;
 pub mod error;
 pub mod history;
 pub mod host_images;
+pub mod host_patches;
 pub mod jobs;
 mod json;
 pub mod lists;
@@ -29,6 +33,7 @@ mod samples;
 pub mod status;
 pub(crate) mod style;
 pub mod support;
+pub mod survival;
 pub mod tables;
 pub mod template;
 pub mod terminal;
@@ -38,7 +43,5 @@ pub mod traffic;
 pub mod volume_move;
 mod words;
 
-// Former paths.
-pub use crate::public_paths::ui::{backup, doctor, drill, host_patches, survival};
 pub use output::{ColourChoice, Output, Stream};
 pub use progress::{ProgressDisplay, ProgressMode};

@@ -2,6 +2,7 @@
 
 pub mod builder;
 pub mod changes;
+pub mod failures;
 pub mod format;
 pub mod global;
 pub mod images;

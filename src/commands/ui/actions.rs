@@ -7,11 +7,10 @@ use clap::Parser;
 use futures_util::future::LocalBoxFuture;
 
 use crate::cli::error::CliError;
+use crate::cli::options::failures::FailureFlags;
 use crate::cli::project;
 use crate::cli::settings::Settings;
-use crate::commands::survive::failures::FailureFlags;
-use crate::commands::survive::survival::FailureDomain;
-use crate::commands::{Command, carry_out, survive};
+use crate::commands::{Command, carry_out};
 use crate::ui::history;
 use crate::ui::output::{Capabilities, Output};
 use crate::ui::progress::ProgressMode;
@@ -19,6 +18,7 @@ use crate::ui::tables::TERMINAL_WIDTH;
 use hoist_compose::Project;
 use hoist_deploy::Operator;
 use hoist_deploy::commands::history::RevisionComparison;
+use hoist_deploy::commands::survive::{self, survival::FailureDomain};
 use hoist_web::{Action, Answer, Commands, Transcript};
 
 pub(super) struct CommandLine<'a> {
@@ -122,7 +122,7 @@ impl Commands for CommandLine<'_> {
 
     fn losses(&self) -> Answer<'_, BTreeMap<String, Vec<String>>> {
         Box::pin(async {
-            let pool = survive::run::model(&*self.project()?, self.operator, None)
+            let pool = survive::model(&*self.project()?, self.operator, None)
                 .await
                 .map_err(shown)?;
             let survival = FailureFlags {
@@ -135,7 +135,7 @@ impl Commands for CommandLine<'_> {
                 .map(|one| {
                     (
                         one.hosts.concat(),
-                        one.findings.iter().map(survive::output::effect).collect(),
+                        one.findings.iter().map(crate::ui::survival::effect).collect(),
                     )
                 })
                 .collect())

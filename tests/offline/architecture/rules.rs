@@ -12,8 +12,6 @@ const LAYERS: [&[&str]; 4] = [
     &["public_paths"],
     &["main"],
 ];
-/// The only import upwards: `ui` exports the output of some commands under its own path.
-const RE_EXPORT: (&str, &str) = ("src/ui/mod.rs", "src/public_paths.rs");
 
 /// Returns the imports that lead to a higher layer.
 pub fn against_layers(imports: &Imports) -> Vec<String> {
@@ -25,7 +23,7 @@ pub fn against_layers(imports: &Imports) -> Vec<String> {
         (Some(&from), Some(&to)) => layer(from) >= layer(to),
         _ => true,
     };
-    let refused = pairs(imports).filter(|pair| !is_allowed(pair) && *pair != RE_EXPORT);
+    let refused = pairs(imports).filter(|pair| !is_allowed(pair));
     refused.map(|(from, to)| format!("{from} -> {to}")).collect()
 }
 
