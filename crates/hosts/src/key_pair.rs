@@ -2,9 +2,7 @@
 //!
 //! A pair is on disk only during its creation, in a folder that only this user can read.
 
-use std::process::Stdio;
-
-use tokio::process::Command;
+use std::process::{Command, Stdio};
 
 use super::HostError;
 
@@ -57,12 +55,10 @@ pub(super) async fn run(mut command: Command) -> Result<String, HostError> {
         program: PROGRAM.into(),
         reason,
     };
-    let output = command
-        .stdin(Stdio::null())
-        .kill_on_drop(true)
-        .output()
-        .await
-        .map_err(|error| failed(error.to_string()))?;
+    // A simulation's clock stands still for a blocking task, but not for a process.
+    let output = tokio::task::spawn_blocking(move || command.stdin(Stdio::null()).output()).await;
+    let output = output.unwrap_or_else(|error| Err(error.into()));
+    let output = output.map_err(|error| failed(error.to_string()))?;
     if !output.status.success() {
         return Err(failed(String::from_utf8_lossy(&output.stderr).trim().to_owned()));
     }

@@ -18,6 +18,8 @@ mod error;
 pub mod glance;
 mod group_inputs;
 mod host;
+#[doc(hidden)]
+pub mod in_memory;
 mod location;
 mod login_key;
 mod lookup;

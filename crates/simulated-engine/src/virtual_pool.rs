@@ -92,7 +92,7 @@ struct Parts {
     latency: RangeInclusive<u64>,
     started: Instant,
     run: Mutex<Run>,
-    observer: Mutex<Observer>,
+    observers: Mutex<Vec<Observer>>,
 }
 
 #[derive(Default)]
@@ -128,7 +128,7 @@ impl VirtualPool {
             latency,
             started: Instant::now(),
             run: Mutex::default(),
-            observer: Mutex::new(Box::new(|_, _| ())),
+            observers: Mutex::default(),
         }))
     }
 
@@ -157,7 +157,7 @@ impl VirtualPool {
 
     /// Shows each change of a client to `observer`, once when it is sent and once if it succeeds.
     pub fn observe(&self, observer: impl FnMut(&mut State, Change<'_>) + Send + 'static) {
-        *locked(&self.0.observer) = Box::new(observer);
+        locked(&self.0.observers).push(Box::new(observer));
     }
 
     /// Lets calls meet these faults from now on.
@@ -207,6 +207,14 @@ impl VirtualPool {
         }
     }
 
+    fn show(&self, change: Change<'_>) {
+        self.with(|state| {
+            locked(&self.0.observers)
+                .iter_mut()
+                .for_each(|observer| observer(state, change))
+        });
+    }
+
     fn run(&self) -> MutexGuard<'_, Run> {
         locked(&self.0.run)
     }
@@ -222,6 +230,16 @@ pub struct Client {
 }
 
 impl Client {
+    /// Shows the observers a change that this client sends to something other than an engine.
+    pub fn announce(&self, call: &str, name: &str) {
+        self.pool.show(Change {
+            client: &self.name,
+            call,
+            name,
+            is_done: false,
+        });
+    }
+
     /// Runs `work`, whose engines connect to the pool. Returns `None` if a fault kills the client.
     /// No further call of `work` or of its tasks then reaches a host.
     pub async fn run<T>(&self, work: impl Future<Output = T>) -> Option<T> {

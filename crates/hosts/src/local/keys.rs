@@ -2,8 +2,7 @@
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
-
-use tokio::process::Command;
+use std::process::Command;
 
 use crate::HostError;
 use crate::key_pair::{KeyPair, PROGRAM, run, without_comment};

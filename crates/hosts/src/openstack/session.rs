@@ -393,7 +393,10 @@ async fn exchange(
         head = head.header("X-Auth-Token", token);
     }
     let answered = async {
-        let answer = client.execute(head.body(body)?.try_into()?).await?;
+        let answer = match super::in_memory::CLOUD.try_with(Clone::clone) {
+            Ok(simulated) => simulated(head.body(body)?).await.into(),
+            Err(_) => client.execute(head.body(body)?.try_into()?).await?,
+        };
         let (status, retry_after) = (answer.status().as_u16(), retry_after(answer.headers()));
         let issued = answer
             .headers()

@@ -297,7 +297,7 @@ impl Client {
                 name: &sent.name,
                 is_done,
             };
-            self.pool.with(|state| locked(&self.pool.0.observer)(state, change));
+            self.pool.show(change);
         }
     }
 
