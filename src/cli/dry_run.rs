@@ -1,38 +1,16 @@
-//! Prints what commands would do. Those of the pipeline show their plan, the others a line for each change.
+//! Prints what commands outside the pipeline would do: a line for each change.
 
 use super::error::CliError;
 use super::settings::Settings;
 use crate::ui::output::Output;
-use crate::ui::plan;
 use hoist_compose::Project;
 use hoist_deploy::commands::manage_hosts;
-use hoist_deploy::pipeline::{self, Planner};
 use hoist_deploy::pool;
-use hoist_plan::Plan;
 
 /// Prints changes, each of which starts with `+`, `~` or `-`.
 pub fn show(changes: impl IntoIterator<Item = String>, output: &Output) -> Result<(), CliError> {
     let text = String::from_iter(changes.into_iter().map(|line| crate::visible::line(&line) + "\n"));
     output.data(if text.is_empty() { "nothing to do" } else { &text });
-    Ok(())
-}
-
-/// Prints the plan of a command that changes hosts.
-pub async fn of_planner(
-    planner: &impl Planner,
-    project: &Project,
-    settings: &Settings,
-    output: &Output,
-) -> Result<(), CliError> {
-    manage_hosts::needs_groups(project)?;
-    let planned = pipeline::dry_run(
-        project,
-        &settings.read_only_operator(output),
-        planner,
-        &mut Plan::default(),
-    )
-    .await?;
-    output.data(&plan::render(&planned.plan));
     Ok(())
 }
 

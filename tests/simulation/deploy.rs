@@ -187,7 +187,9 @@ pub fn load_as(name: &str, compose: &str) -> Project {
         name: Some(name.to_owned()),
         environment: ["PASSWORD", "KEY", "OTHER"]
             .map(|name| (name.to_owned(), format!("value of {name}")))
-            .into(),
+            .into_iter()
+            .chain([("TOKEN".to_owned(), "token".to_owned())])
+            .collect(),
         profiles: Vec::new(),
         services: Vec::new(),
         stages: Stages::default(),

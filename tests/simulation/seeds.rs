@@ -24,6 +24,7 @@ mod observed;
 mod pool_commands;
 mod recorded_versions;
 mod regressions;
+mod released_planners;
 mod releases;
 mod round_trips;
 mod run;
@@ -35,6 +36,7 @@ mod traffic;
 mod ui;
 mod verdicts;
 mod watched_files;
+mod whole_change;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

@@ -5,7 +5,7 @@
 //! the host is ready to restore the former ones.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 use std::time::Duration;
 
@@ -346,6 +346,26 @@ pub async fn admit(
 /// The login or `nft` fails.
 pub async fn remove(host: &Host, runtime: &Path) -> Result<(), BootstrapError> {
     change(&connect(host, runtime).await?, &[("action", "remove")]).await
+}
+
+/// Drops new connections from these addresses for some time, in place of those of an earlier call. Returns whether
+/// any are dropped now.
+///
+/// # Errors
+///
+/// The login or `nft` fails.
+#[doc(hidden)]
+pub async fn hide(host: &Host, from: &[Ipv4Addr], time: Duration, runtime: &Path) -> Result<bool, BootstrapError> {
+    let sources = Vec::from_iter(
+        from.iter()
+            .map(|address| format!("{address} timeout {}s", time.as_secs())),
+    );
+    let (session, variables) = (connect(host, runtime).await?, [("sources", &*sources.join(", "))]);
+    let script = include_str!("../../../provision/firewall/hide.sh");
+    let output = session
+        .run_with_variables("hiding from a monitor", script, &variables)
+        .await?;
+    Ok(output.stdout.contains("hidden"))
 }
 
 /// Does the same as [`remove`] for a host that is about to leave its cluster. The rules apply until then.

@@ -29,6 +29,11 @@ pub trait Provider: Sync {
     /// Returns the records of exactly this name, and none that a wildcard stands in for.
     fn read<'a>(&'a self, name: &'a str) -> Answer<'a, Vec<Record>>;
 
+    /// Returns all records of the zone, if the provider would rather be asked once than for each name.
+    fn list(&self) -> Answer<'_, Option<Vec<Record>>> {
+        Box::pin(async { Ok(None) })
+    }
+
     /// Adds records and then removes others: in one step, or else in their order.
     fn change<'a>(&'a self, add: &'a [Record], remove: &'a [Record]) -> Answer<'a, ()>;
 

@@ -8,6 +8,7 @@
 mod all_projects;
 mod cluster;
 mod file;
+pub(crate) mod held;
 mod pool_lock;
 
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -24,6 +25,7 @@ pub use pool_lock::while_holding_pool;
 
 use self::cluster::ClusterLock;
 use self::file::FileLock;
+use self::held::Held;
 use crate::error::DeployError;
 use crate::operator::Operator;
 use crate::polling::interruptible;
@@ -185,6 +187,10 @@ impl Lock {
         }
     }
 
+    pub(crate) fn is_of_pool(&self) -> bool {
+        self.project == labels::LOCK_OF_POOL
+    }
+
     pub(crate) async fn is_held(&self) -> bool {
         self.held.lock().await.is_some()
     }
@@ -210,13 +216,12 @@ impl Lock {
         survey: PoolSurvey,
         project: &Project,
         operator: &Operator,
-    ) -> Result<PoolSurvey, DeployError> {
-        if self.take_if_led(&survey.engines, &survey.tunnels).await? == Acquisition::AtOnce {
-            return Ok(survey);
+    ) -> Result<(&Held, PoolSurvey), DeployError> {
+        if let (held, Acquisition::AtOnce) = self.take_if_led(&survey.engines, &survey.tunnels).await? {
+            return Ok((held, survey));
         }
         let survey = pool::survey(project, operator).await?;
-        self.take_if_led(&survey.engines, &survey.tunnels).await?;
-        Ok(survey)
+        Ok((self.take_if_led(&survey.engines, &survey.tunnels).await?.0, survey))
     }
 
     /// Takes the lock like [`Lock::take`], if the engines have a manager.
@@ -224,11 +229,19 @@ impl Lock {
         &self,
         engines: &Engines,
         tunnels: &[Arc<Tunnel>],
-    ) -> Result<Acquisition, DeployError> {
+    ) -> Result<(&Held, Acquisition), DeployError> {
         match engines.manager {
-            Some(_) => self.take_with_engines(engines, tunnels).await,
-            None => Ok(Acquisition::AtOnce),
+            Some(_) => Ok((&Held(()), self.take_with_engines(engines, tunnels).await?)),
+            None => Ok((&Held(()), Acquisition::AtOnce)),
         }
+    }
+
+    /// Does the same for the pool of a project, or for its only engine.
+    pub(crate) async fn take_for(&self, project: &Project, pool: &Pool) -> Result<(&Held, Acquisition), DeployError> {
+        if project.hosts.is_empty() {
+            return Ok((&Held(()), self.take(pool).await?));
+        }
+        self.take_if_led(&pool.engines, &pool.tunnels).await
     }
 
     /// Takes the lock. If this process holds it already, switches to the engines of this pool.
@@ -275,7 +288,7 @@ impl Lock {
             let note = match attempt {
                 Attempt::Taken { from } => {
                     // A pool has no history, and the lock of the project tells of the same command.
-                    if let Some(from) = from.filter(|_| self.project != labels::LOCK_OF_POOL) {
+                    if let Some(from) = from.filter(|_| !self.is_of_pool()) {
                         self.note(format!("took over the lock of {from}: that command no longer runs"));
                         let reason = "its process ended before the change was complete".to_owned();
                         self.keep(engines, &from, from.since.clone(), FailedResult::Interrupted, reason)
@@ -323,6 +336,11 @@ impl Lock {
         }
     }
 
+    /// Saves the release, because that cluster is gone.
+    pub(crate) async fn forget(&self) {
+        self.held.lock().await.take();
+    }
+
     /// Records a failed command for `hoist history` if it may have changed something.
     async fn keep_failure(&self, error: &DeployError) {
         let engines = self.held.lock().await.as_ref().map(|held| held.engines.clone());
@@ -360,11 +378,7 @@ impl Lock {
             LockStore::File(lock) => lock.release_if_held().map_err(|error| cause_chain(&error)),
         };
         if let (Err(reason), false) = (release_if_held, self.goes_with_cluster.load(Ordering::Relaxed)) {
-            let option = if self.project == labels::LOCK_OF_POOL {
-                " --pool"
-            } else {
-                ""
-            };
+            let option = if self.is_of_pool() { " --pool" } else { "" };
             self.operator.events.warn_with(
                 format!(
                     "the lock of {} could not be removed: {reason}",

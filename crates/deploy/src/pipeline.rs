@@ -1,44 +1,43 @@
 //! The stages of every command that changes what runs. Commands differ only in their planner.
 //!
-//! | stage | work |
-//! |---|---|
-//! | survey | asks hosts and cloud |
-//! | lock | waits for other commands, unless this one may have nothing to do |
-//! | prepare | makes hosts and images ready, side by side |
-//! | observe | reads what runs, and repairs what a killed command has left |
-//! | plan | asks the planner, and adds Cinder volumes and the rules of ports; a dry run ends here |
-//! | execute | opens ports, attaches volumes, runs the steps, points DNS, watches new versions, closes ports |
-//! | verify | waits until the touched services run and their routes answer |
-//! | record | stores the revision or the failure, prunes images, reports addresses |
+//! A command makes two plans, for hosts and then for services, and `executor` runs both. A dry run has no lock, and so
+//! no executor: it goes on as if the hosts had changed, and ends with the second plan.
 
 mod address;
 mod builds;
-mod dns;
+mod dns_records;
 mod environments;
-mod execute;
+mod executor;
 mod file_access;
+pub(crate) mod hosts;
 mod monitored;
 mod not_fetched;
-mod planner;
+pub(crate) mod planner;
 mod planning;
 mod port_rules;
 mod prepare;
 mod record;
+mod released;
+mod services;
 mod verify;
 pub(crate) mod volume_changes;
 
-use std::collections::BTreeSet;
+use std::any::Any;
 use std::sync::Arc;
 use std::time::Instant;
 
-pub use planner::Planned;
-pub use planner::{Hosts, Locking, Planner};
+use futures_util::future::BoxFuture;
 
+pub use planner::{Locking, Planned};
+pub use released::{Done, Hosts, ReleasedPlanner as Planner};
+
+use self::planner::{Description, Sequence};
 use crate::builders::Builders;
 use crate::error::{DeployError, HostFailure};
+use crate::lock::held::Held;
 use crate::lock::{self, Acquisition, Lock};
 use crate::operator::Operator;
-use crate::pool::{self, Pool};
+use crate::pool::{self, Pool, PoolSurvey};
 use crate::session::Session;
 use crate::session::promoted::Promoted;
 use crate::state::audit;
@@ -46,7 +45,122 @@ use crate::state::brought_images::ImagesBefore;
 use crate::state::contents::withheld;
 use hoist_compose::Project;
 use hoist_engine::ImageName;
-use hoist_plan::{Note, Plan};
+use hoist_plan::{Note, Step};
+
+impl<'a> Run<'a> {
+    /// Returns `None` if the command must start again, because it has waited and anything may have changed.
+    async fn stages(&mut self) -> Result<Option<Outcome>, DeployError> {
+        let mut survey = Box::pin(self.survey()).await?;
+        let pool = match &survey.pool {
+            Some(pool) => pool.as_it_is(),
+            None => pool::without_hosts(self.operator.local_engine()?),
+        };
+        if self.lock(&pool).await? == Acquisition::AfterWaiting {
+            return Ok(None);
+        }
+        Box::pin(self.choose_builds(&survey)).await?;
+        let Some(pool) = Box::pin(self.change_hosts(&mut survey)).await? else {
+            return Ok(None);
+        };
+        // The cluster may be new.
+        if self.lock(&pool).await? == Acquisition::AfterWaiting {
+            return Ok(None);
+        }
+        let session = Box::pin(self.prepare_images(survey, pool)).await?;
+        loop {
+            let (observed, volumes) = Box::pin(self.observe(&session)).await?;
+            let mut change = Box::pin(self.plan(&session, &observed, volumes)).await?;
+            if self.has_put_off_the_lock(&session, &observed, &change.planned).await {
+                match self.lock(&session.pool).await? {
+                    Acquisition::AtOnce => continue,
+                    Acquisition::AfterWaiting => return Ok(None),
+                }
+            }
+            Box::pin(self.check(&session, &observed, &mut change.planned)).await?;
+            if !self.is_dry_run() {
+                let verified = match Box::pin(self.change_services(&session, &observed, &mut change)).await {
+                    Ok(after) => Box::pin(self.verify(&session, &change.planned, after)).await,
+                    Err(error) => Err(error),
+                };
+                Box::pin(file_access::note(&session, &change.planned)).await;
+                Box::pin(self.record(&session, &change, verified?)).await?;
+            }
+            return Ok(Some(Outcome {
+                session: Arc::clone(&session),
+                planned: change.planned,
+            }));
+        }
+    }
+
+    /// Takes the lock if it is due.
+    async fn lock(&mut self, pool: &Pool) -> Result<Acquisition, DeployError> {
+        let Some(lock) = self.lock else {
+            return Ok(Acquisition::AtOnce);
+        };
+        self.locks_late &= !lock.is_held().await;
+        let (held, acquisition) = if self.description.locking == Locking::Never {
+            audit::begin(&self.operator).await;
+            (Held::WAIVED, Acquisition::AtOnce)
+        } else if self.locks_late {
+            return Ok(Acquisition::AtOnce);
+        } else {
+            let taking = lock.take_for(&self.project, pool);
+            self.operator.events.phase("lock", taking).await?
+        };
+        self.held = Some(held);
+        Ok(acquisition)
+    }
+
+    /// Runs the stages until they reach their end.
+    pub(crate) fn finish(&mut self) -> BoxFuture<'_, Result<Outcome, DeployError>> {
+        Box::pin(async move {
+            let mut notes = Vec::from_iter(environments::note(&self.file));
+            let is_assumed = self.is_dry_run() && self.file.encrypted.assumed.is_some();
+            if let Some(not_compared) = withheld::not_compared(&self.file).filter(|_| is_assumed) {
+                self.file = Arc::new(Box::pin(not_fetched::as_deployed(&self.file, &self.operator)).await?);
+                notes.push(Note::of(not_compared));
+            }
+            loop {
+                match self.stages().await {
+                    Ok(Some(mut outcome)) => {
+                        outcome.planned.plan.notes.splice(..0, notes);
+                        return Ok(outcome);
+                    }
+                    Ok(None) => {}
+                    Err(error) if self.is_dry_run() => return Err(error),
+                    Err(error) => return Err(Box::pin(self.record_failure(error)).await),
+                }
+            }
+        })
+    }
+
+    /// Without a lock, it is a dry run.
+    pub(crate) fn new(
+        command: Command<'_>,
+        planner: &'a dyn planner::Planner,
+        lock: Option<&'a Lock>,
+    ) -> Result<Self, DeployError> {
+        let description = planner.describe(command.project)?;
+        let images = description.intent.map(hoist_plan::Intent::images);
+        Ok(Run {
+            file: Arc::clone(command.project),
+            project: Arc::clone(command.project),
+            operator: command.operator.with_image_progress(images.unwrap_or_default()),
+            name: command.name,
+            started: Instant::now(),
+            planner,
+            description,
+            lock,
+            held: None,
+            locks_late: false,
+            so_far: SoFar::default(),
+        })
+    }
+
+    fn is_dry_run(&self) -> bool {
+        self.lock.is_none()
+    }
+}
 
 /// One command on one project.
 #[derive(Clone, Copy)]
@@ -75,191 +189,72 @@ impl<'a> Command<'a> {
     }
 
     /// Makes the planner's change.
-    pub(crate) async fn change(self, planner: &impl Planner) -> Result<(), DeployError> {
-        let (name, operator, words) = (&self.project.name, self.operator, self.words);
+    pub(crate) async fn change(self, planner: &dyn planner::Planner) -> Result<(), DeployError> {
         let work = async |lock: &Lock, operator: &Operator| {
-            Command { operator, ..self }.change_with(planner, lock).await.map(drop)
+            Command { operator, ..self }.change_under(lock, planner).await.map(drop)
         };
-        match planner.locking() {
-            Locking::Never => Box::pin(work(&Lock::new(name, operator, words), operator)).await,
-            Locking::Pool => lock::while_holding_pool(operator, work).await,
-            Locking::First | Locking::IfChanging => lock::while_holding(name, operator, words, work).await,
+        match planner.describe(self.project)?.locking {
+            Locking::Pool => lock::while_holding_pool(self.operator, work).await,
+            _ => lock::while_holding(&self.project.name, self.operator, self.words, work).await,
         }
     }
 
     /// Does the same as `change` for a caller that has more to do under the lock.
-    pub async fn change_with<P: Planner>(self, planner: &P, lock: &Lock) -> Result<Done<P>, DeployError> {
-        let images = planner.intent().map(hoist_plan::Intent::images).unwrap_or_default();
-        let operator = &self.operator.with_image_progress(images);
-        let (command, mut run) = (Command { operator, ..self }, Run::default());
-        (run.lock, run.started) = (Some(lock), Some(Instant::now()));
-        loop {
-            match Box::pin(command.stages(&mut run, planner)).await {
-                Ok(Next::Done(done)) => return Ok(*done),
-                Ok(Next::StartAgain) => {}
-                Ok(Next::CheckRemovals) => {
-                    let planned = dry_run(self.project, &operator.quiet(), planner, &mut Plan::default()).await?;
-                    operator.announce_outages(&planned.outages).await?;
-                    run.checked = Some(CheckedRemovals {
-                        outages: planned.outages,
-                        routes: planned.routes,
-                    });
-                }
-                Err(error) => return Err(Box::pin(command.record_failure(&mut run, planner, error)).await),
-            }
-        }
-    }
-
-    async fn stages<P: Planner>(self, run: &mut Run<'_>, planner: &P) -> Result<Next<P>, DeployError> {
-        let survey = self.survey(planner).await?;
-        let guest = Box::pin(self.as_guest(planner, survey.pool.as_ref())).await?;
-        let project = guest.as_ref().unwrap_or(self.project);
-        Command { project, ..self }.after_survey(run, planner, survey).await
-    }
-
-    async fn after_survey<P: Planner>(
+    pub(crate) async fn change_under(
         self,
-        run: &mut Run<'_>,
-        planner: &P,
-        mut survey: prepare::Survey,
-    ) -> Result<Next<P>, DeployError> {
-        if let (Some(pool), Hosts::AsInFile(_)) = (&mut survey.pool, planner.hosts(self.project)) {
-            let checking = Box::pin(pool::firewall::health::add_unready(self.project, self.operator, pool));
-            self.operator.unless_interrupted("the hosts", checking).await?;
-        }
-        run.locks_late = self.may_lock_late(planner, &survey);
-        let pool = match &survey.pool {
-            Some(pool) => pool.as_it_is(),
-            None => pool::without_hosts(self.operator.local_engine()?),
-        };
-        if self.lock(run, planner, &pool).await? == Acquisition::AfterWaiting {
-            return Ok(Next::StartAgain);
-        }
-        let Some(session) = self.prepare(run, planner, survey).await? else {
-            return Ok(Next::CheckRemovals);
-        };
-        let (planned, observed) = loop {
-            // The cluster may be new, or the first plan has steps.
-            if self.lock(run, planner, &session.pool).await? == Acquisition::AfterWaiting {
-                return Ok(Next::StartAgain);
-            }
-            let observed = self.observe(run, planner, &session).await?;
-            let planning = self.plan(planner, &session, &observed);
-            let mut planned = self.operator.events.phase("plan", planning).await?;
-            planned
-                .services
-                .extend(monitored::pending(&session, &observed, planner.intent(), &planned.covered).await);
-            if !std::mem::take(&mut run.locks_late) || planned.changes_nothing() && !run.is_paused {
-                break (self.check(run, planner, &session, &observed, planned).await?, observed);
-            }
-        };
-        if !run.is_dry_run() {
-            let verified = match Box::pin(self.execute(run, planner, &session, &planned, observed)).await {
-                Ok(observed) => self.verify(run, planner, &session, &planned, observed).await,
-                Err(error) => Err(error),
-            };
-            Box::pin(file_access::note(&session, &planned)).await;
-            self.record(run, planner, &session, &planned, verified?).await?;
-        }
-        let changes = run.changes;
-        Ok(Next::Done(Box::new(Done {
-            session,
-            planned,
-            changes,
-        })))
-    }
-
-    /// Takes the lock if it is due, and the pool has a cluster to hold it.
-    async fn lock(self, run: &mut Run<'_>, planner: &impl Planner, pool: &Pool) -> Result<Acquisition, DeployError> {
-        match run.lock {
-            None => run.locks_late = false,
-            Some(_) if planner.locking() == Locking::Never => audit::begin(self.operator).await,
-            Some(lock) => {
-                run.locks_late &= !lock.is_held().await;
-                if !run.locks_late && (pool.engines.manager.is_some() || self.project.hosts.is_empty()) {
-                    return self.operator.events.phase("lock", lock.take(pool)).await;
-                }
-            }
-        }
-        Ok(Acquisition::AtOnce)
+        lock: &Lock,
+        planner: &dyn planner::Planner,
+    ) -> Result<Outcome, DeployError> {
+        Run::new(self, planner, Some(lock))?.finish().await
     }
 }
 
-/// Returns what a command would do. If the engines do not answer, `repairs` gets the steps
-/// that may bring them back.
-#[doc(hidden)]
-pub async fn dry_run<P: Planner>(
+/// Returns what a command would do. `S` is the type of its planner's sequence.
+pub(crate) async fn dry_run<S: Any>(
     project: &Project,
     operator: &Operator,
-    planner: &P,
-    repairs: &mut Plan,
-) -> Result<Planned<P::Sequence>, DeployError> {
-    let not_compared = project
-        .encrypted
-        .assumed
-        .as_ref()
-        .and_then(|_| withheld::not_compared(project));
-    let project = &Arc::new(match not_compared {
-        Some(_) => Box::pin(not_fetched::as_deployed(project, operator)).await?,
-        None => project.clone(),
-    });
-    let (command, mut run) = (Command::new(project, operator, None, ""), Run::default());
-    loop {
-        let outcome = Box::pin(command.stages(&mut run, planner)).await;
-        repairs.steps = std::mem::take(&mut run.repairs);
-        if let Next::Done(mut done) = outcome? {
-            let notes = environments::note(project)
-                .into_iter()
-                .chain(not_compared.map(Note::of));
-            done.planned.plan.notes.splice(..0, notes);
-            return Ok(done.planned);
-        }
-    }
+    planner: &dyn planner::Planner,
+) -> Result<Planned<S>, DeployError> {
+    let project = Arc::new(project.clone());
+    let mut run = Run::new(Command::new(&project, operator, None, ""), planner, None)?;
+    Ok(run.finish().await?.planned.map(planner::typed))
 }
 
 /// The result of the stages.
-pub struct Done<P: Planner> {
+pub(crate) struct Outcome {
     pub session: Arc<Session>,
-    pub planned: Planned<P::Sequence>,
-    pub(crate) changes: usize,
+    pub planned: Planned<Sequence>,
 }
 
-enum Next<P: Planner> {
-    Done(Box<Done<P>>),
-    /// Another command has had its turn, and may have changed anything.
-    StartAgain,
-    /// No host goes before a dry run has passed, and the operator knows its outages.
-    CheckRemovals,
-}
-
-struct CheckedRemovals {
-    outages: Vec<String>,
-    routes: BTreeSet<String>,
-}
-
-/// What the stages of one command pass on.
-#[derive(Default)]
-struct Run<'a> {
-    /// `None` in a dry run.
+/// A command on its way through the stages.
+pub(crate) struct Run<'a> {
+    file: Arc<Project>,
+    /// That of the file, or the same as a guest of its pool.
+    project: Arc<Project>,
+    operator: Operator,
+    name: Option<&'static str>,
+    started: Instant,
+    planner: &'a dyn planner::Planner,
+    description: Description<'a>,
     lock: Option<&'a Lock>,
-    started: Option<Instant>,
-    checked: Option<CheckedRemovals>,
-    /// The lock is taken only if the plan has steps.
+    held: Option<&'a Held>,
+    /// The lock is taken only if there is something to change.
     locks_late: bool,
-    /// A killed `save` has paused containers of the project.
-    is_paused: bool,
-    /// Steps may have changed the project.
-    has_begun: bool,
-    /// The command returns only when its services are up.
-    waits: bool,
-    session: Option<Arc<Session>>,
+    pub so_far: SoFar,
+}
+
+/// What the stages pass on.
+#[derive(Default)]
+pub(crate) struct SoFar {
     /// The changes of hosts that a dry run leaves out.
-    foreseen: Option<prepare::ForeseenHosts>,
-    repairs: Vec<hoist_plan::Step>,
+    foreseen: Option<hosts::Foreseen>,
+    /// Those of them that may bring the engines back, if these do not answer.
+    pub repairs: Vec<Step>,
+    /// What the removal of hosts does to the services, once the operator has agreed to it.
+    checked: Option<Planned<Sequence>>,
     failed_hosts: Vec<HostFailure>,
-    /// Ends the command after its revision is stored.
-    failed_records: Option<hoist_hosts::HostError>,
     host_count: usize,
+    pub session: Option<Arc<Session>>,
     images_before: Option<ImagesBefore>,
     built: Vec<ImageName>,
     /// The images of the hosts that make builds on this machine needless.
@@ -268,16 +263,24 @@ struct Run<'a> {
     builds_late: bool,
     /// The images that need no build and no pull.
     promoted: Promoted,
+    /// A killed `save` has paused containers of the project.
+    is_paused: bool,
+    /// Steps may have changed the project.
+    has_begun: bool,
+    /// The command returns only when its services are up.
+    waits: bool,
     /// The number of changes, without those of hosts.
-    changes: usize,
+    pub changes: usize,
+    /// That of the steps, once they have begun.
+    pub context: Option<crate::StepContext>,
+    /// Ends the command after its revision is stored.
+    failed_records: Option<hoist_hosts::HostError>,
 }
 
-impl Run<'_> {
-    fn is_dry_run(&self) -> bool {
-        self.lock.is_none()
-    }
-
-    fn must_build(&self) -> bool {
-        !self.is_dry_run() && self.deployed_builds.is_none()
-    }
+/// What this machine and the hosts have before anything changes.
+struct Survey {
+    contents: crate::state::contents::Contents,
+    /// `None` without a pool.
+    pool: Option<PoolSurvey>,
+    builder: Option<hoist_engine::Engine>,
 }

@@ -1,7 +1,7 @@
 //! Surveys the hosts of a project and connects to their engines, without changing anything.
 //!
 //! The survey also decides which hosts need a bootstrap. `pool/engines.rs` queries the engines,
-//! `make_ready` prepares hosts and `remove_hosts` removes them.
+//! and `hosts/` makes the changes.
 
 #[doc(hidden)]
 pub mod address;
@@ -393,6 +393,14 @@ pub fn reached<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a
         }
         survey(project, operator).await?.to_pool(project)
     })
+}
+
+/// Returns the pool without the hosts that are down.
+pub fn usable_hosts(project: &Project, survey: &PoolSurvey) -> Result<Pool, DeployError> {
+    let mut pool = survey.to_pool(project)?;
+    let may_answer = |node: &ObservedNode| node.ready || node.unknown;
+    (pool.engines.hosts).retain(|host, _| ObservedNode::of_host(&pool.nodes, host).is_some_and(may_answer));
+    Ok(pool)
 }
 
 pub fn without_hosts(engine: Engine) -> Pool {

@@ -24,6 +24,7 @@ use super::state::digest_key;
 use super::step_context::StepContext;
 use super::steps::execute;
 use super::steps::images::{aliases, keepers, origin};
+use crate::lock::held::Held;
 use crate::pool::Pool;
 use crate::steps::bind_copies;
 use hoist_compose::Project;
@@ -289,8 +290,13 @@ impl Session {
 
     /// Plans and executes one step of a sequence on the present state. Returns the number of changes.
     pub async fn apply(&self, intent: &Intent) -> Result<usize, DeployError> {
+        self.change(Held::WAIVED, intent).await
+    }
+
+    /// Does the same as [`Self::apply`] under the lock.
+    pub(crate) async fn change(&self, held: &Held, intent: &Intent) -> Result<usize, DeployError> {
         let plan = self.plan(&self.observe().await?, intent)?;
-        execute::execute(&plan, &self.step_context()).await
+        execute::whole(held, &plan, &self.step_context()).await
     }
 
     pub(super) fn note(&self, message: String) {

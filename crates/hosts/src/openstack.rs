@@ -84,6 +84,8 @@ pub struct OpenstackProvider {
     listed: Mutex<Vec<Server>>,
     /// The security groups that the last plan has found and not changed. The next query of ports reuses them.
     unchanged_groups: Mutex<Option<Vec<SecurityGroup>>>,
+    /// The last plan since the servers were listed. The next update makes exactly its changes.
+    planned: Mutex<Option<(HostChanges, planning::CloudPlan)>>,
     watch: ServerPoller,
     caller: Caller,
     location: LocationRecord,
@@ -123,6 +125,7 @@ impl OpenstackProvider {
             creator: OnceCell::new(),
             listed: Mutex::default(),
             unchanged_groups: Mutex::default(),
+            planned: Mutex::default(),
             watch: ServerPoller::default(),
             server_inputs: Mutex::default(),
         }))
@@ -157,8 +160,15 @@ impl OpenstackProvider {
         if self.cloud_spec.bastion.is_some() {
             self.jump.set(hosts.iter().find(|host| self.is_bastion(host)).cloned());
         }
-        *self.listed.lock().await = servers;
+        (*self.listed.lock().await, *self.planned.lock().await) = (servers, None);
         Ok(hosts)
+    }
+
+    /// Stores on this machine in which region and project the pool is.
+    #[doc(hidden)]
+    pub fn remember_location(&self) -> Result<(), CloudError> {
+        let session = self.creator.get().map(|creator| &creator.session);
+        session.map_or(Ok(()), |session| self.location.store(&location::of(session)?))
     }
 
     async fn observe(&self) -> Result<ObservedCloud, CloudError> {
@@ -168,11 +178,14 @@ impl OpenstackProvider {
 
     async fn update(&self, hosts: &HostChanges, done: OnChange<'_>) -> Result<Vec<ResourceChange>, CloudError> {
         let creator = self.creator().await?;
-        let plan = self.plan(hosts).await?;
+        let plan = match self.planned.lock().await.take() {
+            Some((for_hosts, plan)) if for_hosts == *hosts => plan,
+            _ => self.plan(hosts).await?,
+        };
         if !plan.group_inputs.is_empty() {
             (self.caller.report)(creator.session.describe());
         }
-        self.location.store(&location::of(&creator.session)?)?;
+        self.remember_location()?;
         let references = apply::apply(creator, &self.cloud_spec, &plan.cloud, &plan.difference, done).await?;
         if plan.changes_addresses() {
             servers::wait_for_addresses(
@@ -300,7 +313,10 @@ impl Provider for OpenstackProvider {
         _pool: &'a str,
         hosts: &'a HostChanges,
     ) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
-        async { Ok(self.plan(hosts).await?.shown()) }.boxed()
+        Box::pin(async {
+            let plan = self.plan(hosts).await?;
+            Ok(self.planned.lock().await.insert((hosts.clone(), plan)).1.shown())
+        })
     }
 
     fn update_resources<'a>(
@@ -367,7 +383,7 @@ impl Provider for OpenstackProvider {
 
     fn remove_shared<'a>(&'a self, _pool: &'a str, done: OnChange<'a>) -> BoxFuture<'a, Result<(), HostError>> {
         let removing = async move {
-            removal::pool(self.creator().await?, &self.watch, &self.cloud_spec, done).await?;
+            self.remove_pool(done).await?;
             self.ownership.forget_all()?;
             Ok(self.location.store("")?)
         };

@@ -13,7 +13,7 @@ use hoist_base::difference::Reason;
 pub(super) const NO_HOSTS: &str = "the pool has no hosts";
 
 /// The hosts that one run creates, replaces and removes.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub struct HostChanges {
     /// Hosts to create or to start.
     pub create: Vec<HostRequest>,

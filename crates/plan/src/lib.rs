@@ -11,6 +11,8 @@ pub mod controller;
 pub mod data;
 pub mod dependencies;
 pub mod digest;
+#[doc(hidden)]
+pub mod dns_records;
 pub mod engine_releases;
 mod engine_types;
 pub mod error;
@@ -38,6 +40,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hoist_compose::Place;
 use hoist_engine::{ImageName, labels, models};
+use hoist_hosts::{PortUse, ResourceChange};
 use operations::in_service;
 use resources::host_paths;
 use swarm::replicas;
@@ -52,6 +55,8 @@ pub use one_off::OneOff;
 pub use operations::down::{DownPlanOptions, down, left_running};
 pub use operations::up::up;
 pub use plan_builder::Situation;
+#[doc(hidden)]
+pub use queries::Turn;
 pub use swarm::update_pace::UpdatePace;
 
 /// The ordered steps from the observed state to the desired one.
@@ -68,7 +73,7 @@ pub struct Plan {
     pub data_records: Vec<hoist_engine::data_records::DataRecord>,
     /// The keys of volumes and paths that start empty. The pipeline gives their backups a new generation.
     pub starting_empty: BTreeSet<String>,
-    /// The changes of Cinder volumes, which the pipeline makes before the first step.
+    /// The changes of Cinder volumes, as in [`Action::ChangeCloudVolumes`].
     pub cloud_volumes: Vec<operations::cloud_volumes::VolumeChange>,
     /// The data of services that wait for their host.
     pub waiting: Vec<data::LostData>,
@@ -94,12 +99,20 @@ pub struct Step {
     pub reason: Reason,
 }
 
-impl From<hoist_hosts::ResourceChange> for Step {
-    fn from(resource: hoist_hosts::ResourceChange) -> Step {
+impl From<ResourceChange> for Step {
+    fn from(resource: ResourceChange) -> Step {
+        let why = resource.why.clone();
+        Step::new(Action::ChangeResource { resource }, why)
+    }
+}
+
+impl Step {
+    /// Returns a step that waits for no other.
+    pub fn new(action: Action, reason: impl Into<Reason>) -> Step {
         Step {
-            reason: resource.why.clone(),
-            action: Action::ChangeResource { resource },
+            action,
             after: Vec::new(),
+            reason: reason.into(),
         }
     }
 }
@@ -162,7 +175,48 @@ pub enum Action {
     },
     /// Creates, changes or removes a provider resource other than a host.
     ChangeResource {
-        resource: hoist_hosts::ResourceChange,
+        resource: ResourceChange,
+    },
+    /// Signs further certificates for the operators, and gives them to the hosts.
+    RenewCertificates,
+    /// Moves the replicas off a host, which then gets no new ones.
+    DrainHost {
+        host: String,
+    },
+    ActivateHost {
+        host: String,
+    },
+    LabelHost {
+        host: String,
+        change: hoist_engine::nodes::NodeChange,
+    },
+    /// Creates the cloud's rules for ports, before a version that publishes them starts.
+    OpenPorts {
+        ports: PortUse,
+        changes: Vec<ResourceChange>,
+    },
+    /// Removes the rules that nothing needs when the step runs.
+    ClosePorts {
+        ports: PortUse,
+        changes: Vec<ResourceChange>,
+    },
+    /// Creates, grows and moves Cinder volumes.
+    ChangeCloudVolumes {
+        changes: Vec<operations::cloud_volumes::VolumeChange>,
+    },
+    RemoveCloudVolumes {
+        changes: Vec<ResourceChange>,
+    },
+    /// Points the load balancer at the ports and hosts that the pool has when the step runs.
+    SettleBalancer {
+        applies_file: bool,
+        changes: Vec<ResourceChange>,
+    },
+    /// Gives the names that routes have when the step runs their DNS records.
+    SettleRecords {
+        /// Also reads the records that were right when they were last read.
+        checks_all: bool,
+        changes: Vec<ResourceChange>,
     },
     BuildImage {
         image: ImageName,

@@ -4,6 +4,68 @@ use std::collections::BTreeSet;
 
 use crate::{Action, Plan, ingress};
 use hoist_engine::ImageName;
+use hoist_hosts::ResourceChange;
+
+/// Steps of the same turn that follow each other run in one call, because they share their work.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Turn {
+    /// New hosts boot side by side, and others leave only when these have joined.
+    Hosts,
+    Drains,
+    Activations,
+    /// Each starts as soon as those that it waits for are done.
+    Engines,
+    Alone,
+}
+
+#[doc(hidden)]
+impl Action {
+    pub fn turn(&self) -> Turn {
+        match self {
+            Action::DrainHost { .. } => Turn::Drains,
+            Action::ActivateHost { .. } => Turn::Activations,
+            Action::ChangeResource { .. } | Action::ChangeManagers { .. } => Turn::Hosts,
+            Action::LabelHost { .. } | Action::RenewCertificates => Turn::Alone,
+            _ if self.host().is_some() => Turn::Hosts,
+            _ if self.resources().is_some() => Turn::Alone,
+            _ => Turn::Engines,
+        }
+    }
+
+    /// Returns the host that the action changes as a whole.
+    pub fn host(&self) -> Option<&str> {
+        match self {
+            Action::CreateHost { host, .. }
+            | Action::StartHost { host }
+            | Action::BootstrapHost { host }
+            | Action::RemoveHost { host }
+            | Action::ReplaceHost { host, .. }
+            | Action::DrainHost { host }
+            | Action::ActivateHost { host }
+            | Action::LabelHost { host, .. } => Some(host),
+            _ => None,
+        }
+    }
+
+    /// Returns the changes of an action in a cloud or a zone.
+    pub fn resources(&self) -> Option<Vec<ResourceChange>> {
+        match self {
+            Action::ChangeResource { resource } => Some(vec![resource.clone()]),
+            Action::ChangeCloudVolumes { changes } => Some(changes.iter().map(|change| change.shown()).collect()),
+            Action::OpenPorts { changes, .. }
+            | Action::ClosePorts { changes, .. }
+            | Action::RemoveCloudVolumes { changes }
+            | Action::SettleBalancer { changes, .. }
+            | Action::SettleRecords { changes, .. } => Some(changes.clone()),
+            _ => None,
+        }
+    }
+
+    /// Returns whether no change is known that the action would make.
+    pub fn only_checks(&self) -> bool {
+        self.resources().is_some_and(|all| all.is_empty())
+    }
+}
 
 impl Plan {
     /// Returns the plan without these values in its differences.
@@ -48,9 +110,9 @@ impl Plan {
         }
     }
 
-    /// Returns whether the plan has no steps.
+    /// Returns whether the plan has no steps, apart from checks.
     pub fn is_empty(&self) -> bool {
-        self.steps.is_empty()
+        self.steps.iter().all(|step| step.action.only_checks())
     }
 
     /// Returns the images that the plan builds or provides.
@@ -61,8 +123,20 @@ impl Plan {
     /// Returns the number of changes. Each image and each container counts once, whatever the
     /// number of steps is.
     pub fn changes(&self) -> usize {
-        let others = self.steps.iter().filter(|step| step.action.image().is_none());
-        let others = others.filter(|step| !matches!(step.action, Action::AwaitDependency { .. }));
-        self.images().len() + others.map(|step| step.action.containers().len().max(1)).sum::<usize>()
+        self.changes_of(|_| true)
+    }
+
+    /// Does the same for some actions and all images.
+    #[doc(hidden)]
+    pub fn changes_of(&self, counts: impl Fn(&Action) -> bool) -> usize {
+        let others = self.steps.iter().map(|step| &step.action);
+        let others =
+            others.filter(|action| action.image().is_none() && !matches!(action, Action::AwaitDependency { .. }));
+        let number = |action: &Action| {
+            action
+                .resources()
+                .map_or(action.containers().len().max(1), |all| all.len())
+        };
+        self.images().len() + others.filter(|action| counts(action)).map(number).sum::<usize>()
     }
 }

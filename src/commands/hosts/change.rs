@@ -2,14 +2,14 @@
 
 use clap::Args;
 
-use crate::cli::dry_run;
 use crate::cli::error::CliError;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
 use hoist_compose::Project;
-use hoist_deploy::commands::manage_hosts::{self, LabelChange};
+use hoist_deploy::commands::manage_hosts::{self, LabelChange, NodeRequest};
 use hoist_deploy::state::{audit, command_text};
 use hoist_deploy::{DeployError, HostOptions, Operator};
+use hoist_plan::Plan;
 
 #[derive(Debug, Args)]
 pub struct HostsUpArguments {
@@ -91,7 +91,10 @@ pub async fn up(
         ..HostOptions::default()
     };
     if settings.dry_run {
-        return dry_run::of_planner(&options, project, settings, output).await;
+        return show(
+            manage_hosts::planned_up(project, &settings.read_only_operator(output), &options).await,
+            output,
+        );
     }
     let story = async |operator: &Operator| manage_hosts::up(project, operator, options).await;
     let flags = [
@@ -111,35 +114,9 @@ pub async fn drain(
     output: &Output,
 ) -> Result<(), CliError> {
     if settings.dry_run {
-        let planned =
-            manage_hosts::planned_drain(project, &settings.read_only_operator(output), &arguments.names).await?;
-        let mut lines = Vec::new();
-        for (node, effects) in &planned.sequence {
-            lines.push(format!(
-                "~ host {} takes no replicas, and its routes stop answering",
-                node.host_name()
-            ));
-            for one in &effects.moves {
-                lines.push(format!(
-                    "~ service {} moves {}",
-                    one.service,
-                    crate::ui::plural::count(one.here as usize, "replica")
-                ));
-                lines.extend(
-                    one.data
-                        .iter()
-                        .map(|paths| format!("- service {} loses its data at {paths}", one.service)),
-                );
-            }
-            lines.extend(
-                effects
-                    .stays
-                    .iter()
-                    .map(|one| format!("  {} cannot leave: {}", one.what, one.why)),
-            );
-        }
-        lines.extend(planned.outages.iter().map(|outage| format!("- {outage}")));
-        return dry_run::show(lines, output);
+        let reader = &settings.read_only_operator(output);
+        let planned = manage_hosts::planned_drain(project, reader, &arguments.names).await;
+        return show(planned.map(|planned| planned.plan), output);
     }
     let story = async |operator: &Operator| manage_hosts::drain(project, operator, &arguments.names).await;
     let words = command_text::of("hosts drain", &[], &arguments.names);
@@ -154,9 +131,9 @@ pub async fn activate(
     output: &Output,
 ) -> Result<(), CliError> {
     if settings.dry_run {
-        let change = "takes replicas again, and starts those of global services";
-        return dry_run::show(
-            dry_run::on_hosts(change, &arguments.names, project, settings, output).await?,
+        let reader = &settings.read_only_operator(output);
+        return show(
+            NodeRequest::Activate(&arguments.names).planned(project, reader).await,
             output,
         );
     }
@@ -185,9 +162,11 @@ pub async fn label(
         }
     }
     if settings.dry_run {
-        let change = format!("changes its labels: {}", named[1..].join(" "));
-        return dry_run::show(
-            dry_run::on_hosts(&change, &named[..1], project, settings, output).await?,
+        let reader = &settings.read_only_operator(output);
+        return show(
+            NodeRequest::Label(&arguments.name, &change)
+                .planned(project, reader)
+                .await,
             output,
         );
     }
@@ -204,11 +183,11 @@ pub async fn rm(
     output: &Output,
 ) -> Result<(), CliError> {
     if settings.dry_run {
-        let planner = manage_hosts::Removing {
-            names: &arguments.names,
-            force: arguments.force,
-        };
-        return dry_run::of_planner(&planner, project, settings, output).await;
+        let reader = &settings.read_only_operator(output);
+        return show(
+            manage_hosts::planned_removal(project, reader, &arguments.names, arguments.force).await,
+            output,
+        );
     }
     let story =
         async |operator: &Operator| manage_hosts::remove(project, operator, &arguments.names, arguments.force).await;
@@ -234,14 +213,20 @@ pub async fn down(
     }
     if settings.dry_run {
         manage_hosts::needs_groups(project)?;
-        let plan =
-            manage_hosts::planned_down(project, &settings.read_only_operator(output), arguments.force, None).await?;
-        output.data(&crate::ui::plan::render(&plan));
-        return Ok(());
+        let reader = &settings.read_only_operator(output);
+        return show(
+            manage_hosts::planned_down(project, reader, arguments.force, None).await,
+            output,
+        );
     }
     let story = async |operator: &Operator| manage_hosts::down(project, operator, arguments.force).await;
     let words = command_text::of("hosts down", &[("--force", arguments.force)], &[]);
     shown(project, &words, settings, output, None, story).await
+}
+
+fn show(plan: Result<Plan, DeployError>, output: &Output) -> Result<(), CliError> {
+    output.data(&crate::ui::plan::render(&plan?));
+    Ok(())
 }
 
 /// Runs a command, writes its audit records and shows its progress.

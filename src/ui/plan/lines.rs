@@ -1,7 +1,7 @@
 //! Converts the steps of a plan to lines, which the text and the JSON share.
 
 use super::differences;
-use crate::hosts::ResourceAction;
+use crate::hosts::{ResourceAction, ResourceChange};
 use crate::ui::{measure, plural, style};
 use hoist_engine::jobs::Definition;
 use hoist_plan::ingress::{IngressChange, IngressPlan};
@@ -208,13 +208,35 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
                 "managers",
             )
         },
-        Action::ChangeResource { resource } => {
-            let (effect, action) = match resource.change {
-                ResourceAction::Create => (Effect::Create, "make_resource"),
-                ResourceAction::Change => (Effect::Change, "change_resource"),
-                ResourceAction::Remove => (Effect::Remove, "remove_resource"),
+        Action::DrainHost { host: name } => host(Effect::Change, "drain_host", name),
+        Action::ActivateHost { host: name } => host(Effect::Change, "activate_host", name),
+        Action::LabelHost { host: name, .. } => host(Effect::Change, "label_host", name),
+        Action::RenewCertificates => of(
+            PlanSection::Shared,
+            Effect::Change,
+            "renew_certificates",
+            "certificates",
+            "operators",
+        ),
+        Action::ChangeResource { .. }
+        | Action::OpenPorts { .. }
+        | Action::ClosePorts { .. }
+        | Action::ChangeCloudVolumes { .. }
+        | Action::RemoveCloudVolumes { .. }
+        | Action::SettleBalancer { .. }
+        | Action::SettleRecords { .. } => {
+            let line = |resource: ResourceChange| {
+                let (effect, action) = match resource.change {
+                    ResourceAction::Create => (Effect::Create, "make_resource"),
+                    ResourceAction::Change => (Effect::Change, "change_resource"),
+                    ResourceAction::Remove => (Effect::Remove, "remove_resource"),
+                };
+                PlanLine {
+                    reason: resource.why,
+                    ..of(PlanSection::Shared, effect, action, resource.kind, &resource.name)
+                }
             };
-            of(PlanSection::Shared, effect, action, resource.kind, &resource.name)
+            return step.action.resources().into_iter().flatten().map(line).collect();
         }
         Action::BuildImage { image: name, service } => PlanLine {
             service: Some(service.clone()),

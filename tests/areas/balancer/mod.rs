@@ -71,6 +71,7 @@ fn amphora_outlives_each_host() {
         &[
             ("routes", listeners_follow_the_routes),
             ("repair", manual_changes_are_named_and_reverted),
+            ("failure", failed_change_stops_a_drain_and_closes_no_port),
             ("killed", monitor_takes_a_killed_host_out),
             ("removal", removal_loses_no_request),
         ],
@@ -117,6 +118,31 @@ fn manual_changes_are_named_and_reverted(lab: &Lab) {
         assert_served(lab, 80);
         lab.says(&["status"], &[&before]);
     }
+}
+
+fn failed_change_stops_a_drain_and_closes_no_port(lab: &Lab) {
+    let listener = || {
+        let own = lab.cloud.ask(&["loadbalancer", "listener", "show", "hoist-trial:80"]);
+        (own["id"].clone(), own["provisioning_status"].clone())
+    };
+    let before = listener();
+    lab.cloud.switch("failing-members");
+    let refusal = lab.fail(&["hosts", "drain", "web-2"]);
+    assert!(
+        refusal.contains("`web-2:80`: Octavia has left it in state ERROR"),
+        "{refusal}"
+    );
+    lab.cloud.switch("");
+    let status = lab.fail(&["status"]);
+    assert!(
+        status.contains("port 80 is in state ERROR") && !status.contains("drain"),
+        "{status}"
+    );
+    loses_nothing("up after a failed change", &address(lab), || {
+        lab.says(&["up"], &["in state ERROR"])
+    });
+    assert_eq!(listener(), before);
+    lab.says(&["up"], &["nothing to change"]);
 }
 
 fn planned(lab: &Lab, words: &[&str]) {
@@ -173,6 +199,21 @@ fn reboots_and_replacements_lose_no_request() {
     lab.remove_all();
 }
 
+/// Returns its id. The lab keeps it from test to test.
+fn standby_flavor(lab: &Lab) -> Value {
+    let find = || lab.cloud.ask(&["loadbalancer", "flavor", "list"])[0]["id"].take();
+    if find().is_null() {
+        for kind in [
+            r#"flavorprofile create --provider amphora --flavor-data {"loadbalancer_topology":"ACTIVE_STANDBY"}"#,
+            "flavor create --flavorprofile standby",
+        ] {
+            let command = format!("loadbalancer {kind} --name standby");
+            lab.cloud.administrate(&Vec::from_iter(command.split(' ')));
+        }
+    }
+    find()
+}
+
 #[test]
 fn ovn_serves_hosts_behind_a_bastion_at_a_named_address() {
     let lab = pool("bastion: true", 2);
@@ -181,6 +222,12 @@ fn ovn_serves_hosts_behind_a_bastion_at_a_named_address() {
     let named = named["floating_ip_address"].as_str().unwrap();
     for (old, new, words) in [
         ("'public'", "198.51.100.1", "no floating IP `198.51.100.1`"),
+        (
+            "'public'",
+            "'public', provider: amphora",
+            "no balancer provider `amphora`",
+        ),
+        ("'public'", "'public', flavor: huge", "no balancer flavor `huge`"),
         ("cloud: lab", "cloud: lab\n  region: RegionTwo", "has no Octavia"),
     ] {
         lab.edit(old, new);
@@ -189,6 +236,7 @@ fn ovn_serves_hosts_behind_a_bastion_at_a_named_address() {
     }
     assert_eq!(count(&lab.cloud.inventory(), "networks"), 0);
     lab.edit("'public'", named);
+    lab.cloud.switch("default-ovn");
     lab.cloud.faults(&["octavia POST /loadbalancers 502 after"]);
     lab.says(&["up"], &[&format!("http://{named}")]);
     assert_served(&lab, 80);
@@ -201,18 +249,35 @@ fn ovn_serves_hosts_behind_a_bastion_at_a_named_address() {
     loses_nothing("hosts activate", named, || {
         lab.says(&["hosts", "activate", "web-2"], &["false → true"])
     });
-    lab.edit(&format!("{{load_balancer: {{floating_ip: {named}}}}}"), "false");
+    wait_for("both members", Duration::from_secs(20), || {
+        let members = lab
+            .cloud
+            .ask(&["loadbalancer", "member", "list", "hoist-trial:80"])
+            .to_string();
+        (members.matches("ONLINE").count() == 2).then_some(()).ok_or(members)
+    });
+    lab.edit(named, &format!("{named}, provider: amphora"));
+    lab.hoist(&["up"])
+        .fails(27, &["`provider` and `flavor` of the load balancer cannot change"]);
+    lab.edit(
+        &format!("{{load_balancer: {{floating_ip: {named}, provider: amphora}}}}"),
+        "false",
+    );
     lab.says(&["up"], &["load balancer `hoist-trial` removed"]);
     // A pool that serves gets a balancer later.
-    lab.cloud.switch("");
+    let flavor = standby_flavor(&lab);
     lab.edit(
         "address: false",
-        &format!("address: {{load_balancer: {{floating_ip: {named}}}}}"),
+        &format!("address: {{load_balancer: {{floating_ip: {named}, provider: amphora, flavor: standby}}}}"),
     );
     lab.says(&["plan"], &["the listener of port 80 is replaced"]);
     lab.succeed(&["hosts", "up"]);
     assert!(lab.fail(&["status"]).contains("does not expect the load balancer"));
     lab.succeed(&["up"]);
+    assert_eq!(
+        lab.cloud.ask(&["loadbalancer", "show", "hoist-trial"])["flavor_id"],
+        flavor
+    );
     lab.succeed(&["rollback", "--to", "1"]);
     assert_served(&lab, 80);
     lab.succeed(&["down", "--hosts"]);

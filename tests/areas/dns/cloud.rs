@@ -42,10 +42,19 @@ fn commands_keep_the_records_in_designate() {
         let record = format!("{zone}. A {}", own["floating_ip_address"].as_str().unwrap());
         assert!(all.contains(&record) && all.contains(&format!("*.{record}")), "{all:?}");
     }
-    assert_eq!(all.len(), before.len() + 8, "{all:?}");
+    let marks = Vec::from_iter(all.iter().filter_map(|own| Some(own.split_once(" TXT ")?.0)));
+    println!("{all:#?}");
+    assert_eq!(marks, [format!("_hoist.{zone}."), format!("_wildcard._hoist.{zone}.")]);
+    assert_eq!(all.len(), before.len() + 6, "{all:?}");
     lab.edit(&format!(", old.{zone}"), "");
     lab.succeed(&["up"]);
     lab.succeed(&["plan", "--exit-code"]);
+
+    lab.cloud
+        .openstack(&["recordset", "delete", &format!("{zone}."), &format!("*.{zone}.")]);
+    lab.says(&["plan"], &["DNS record", &format!("*.{zone}")]);
+    lab.says(&["up"], &[&format!("DNS record `*.{zone}` created")]);
+    assert_eq!(records(&lab, zone), all);
 
     lab.says(&["hosts", "drain", "web-2"], &["has left DNS"]);
     assert_eq!(records(&lab, zone).len(), before.len() + 4);

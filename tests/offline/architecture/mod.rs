@@ -92,6 +92,29 @@ fn no_failed_call_is_dropped_in_silence() {
 }
 
 #[test]
+fn only_known_work_does_without_the_lock() {
+    let mut sources = read(&["src", "crates/deploy/src"]);
+    sources.retain(|_, text| text.contains("Held::WAIVED") || text.contains("execute::execute("));
+    let known = [
+        // The containers and volumes of one backup or restore, under names that no other command uses.
+        "commands/backup/scratch.rs",
+        // A pool without a leader, which cannot hold a lock.
+        "hosts/remove_hosts.rs",
+        // Released signatures, whose callers take the lock.
+        "hosts/update_hosts.rs",
+        "pipeline.rs",
+        "pipeline/released.rs",
+        "session.rs",
+        // The registry for built images, which `build` and `push` need without changing a project.
+        "steps/builds.rs",
+        // A released signature too.
+        "steps/execute.rs",
+    ];
+    let files = sources.keys().map(|file| file.trim_start_matches("crates/deploy/src/"));
+    assert_eq!(Vec::from_iter(files), known, "take a `Held` from the caller");
+}
+
+#[test]
 fn test_names_have_at_most_60_characters() {
     let names = names::long_test_names(&read(&["src", "crates", "tests"]));
     assert_none(&names, "shorten these names");

@@ -169,6 +169,7 @@ fn lines(plan: &Plan) -> Vec<String> {
                 Action::ReplaceHost { host, .. } => format!("replace {host}"),
                 Action::ChangeManagers { to } => format!("{to} managers"),
                 Action::ChangeResource { resource } => format!("{} {}", resource.kind, resource.name),
+                other => panic!("only the pipeline plans {other:?}"),
             };
             format!("{what}: {}", step.reason)
         })

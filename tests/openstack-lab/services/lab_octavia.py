@@ -3,6 +3,9 @@
 `amphora` starts HAProxy in a network namespace, which connects from another address than the balancer's.
 `ovn` translates packets with nftables, and refuses what the OVN provider lacks. As with both, a change
 stays pending for a moment: `work` finds it in the database.
+
+They also have the known faults of the real ones. An amphora that misses a change serves on, while its listeners
+show ERROR. OVN cuts the connections of a disabled member, and does not use it again, as before October 2025.
 """
 
 import ipaddress
@@ -32,6 +35,7 @@ class Amphora(provider_base.ProviderDriver):
         """Leaves the change to `work`."""
 
     def __init__(self) -> None:
+        self.validate_flavor = self.accept
         for kind in ("loadbalancer", "listener", "pool", "member", "health_monitor"):
             for action in ("create", "update", "delete"):
                 setattr(self, f"{kind}_{action}", self.accept)
@@ -78,38 +82,55 @@ class Translator:
         self.name = "lab-lb-" + balancer.id[:8]
         self.applied = ""
         self.checks: dict[str, tuple[float, int]] = {}
+        self.once_disabled: set[str] = set()
+        self.neutron, network = utils.get_network_driver().network_proxy, balancer.vip.network_id
+        self.port = self.neutron.create_port(
+            name=f"ovn-lb-hm-{balancer.vip.subnet_id}", network_id=network, project_id=balancer.project_id
+        )
+        self.source, self.bridge = self.port.fixed_ips[0]["ip_address"], "br" + network[:11]
 
     def is_up(self, member: Any, monitor: Any) -> bool:
         due, failures = self.checks.get(member.id, (0.0, 0))
         if monitor and time.monotonic() > due:
+            shell(f"ip address replace {self.source}/32 dev {self.bridge}")
             try:
-                socket.create_connection((member.ip_address, member.protocol_port), monitor.timeout).close()
+                target = (member.ip_address, member.protocol_port)
+                socket.create_connection(target, monitor.timeout, (self.source, 0)).close()
                 failures = 0
             except OSError:
                 failures += 1
             self.checks[member.id] = (time.monotonic() + monitor.delay, failures)
         return not monitor or failures < monitor.fall_threshold
 
-    def apply(self, balancer: Any, floating: list[str]) -> bool:
-        """Returns whether each pool has a member that answers."""
-        rules, answers = "", True
+    def apply(self, balancer: Any, floating: list[str]) -> set[str]:
+        """Returns the ids of the members that get connections."""
+        requests, replies, used = "", "", set()
         for listener, pool in served(balancer):
-            up = [one.ip_address for one in live(pool.members) if self.is_up(one, pool.health_monitor)]
+            self.once_disabled |= {one.id for one in pool.members if not one.enabled}
+            listed = [one for one in live(pool.members) if one.id not in self.once_disabled]
+            up = {one.ip_address: one.id for one in listed if self.is_up(one, pool.health_monitor)}
             choices = ", ".join(f"{number}: {address}" for number, address in enumerate(sorted(up)))
-            answers &= bool(up)
+            backends = ", ".join(sorted(one.ip_address for one in listed))
+            used |= set(up.values())
             for address in floating if up else ():
-                rules += f"ip daddr {address} tcp dport {listener.protocol_port} "
-                rules += f"dnat to jhash ip saddr . tcp sport mod {len(up)} map {{ {choices} }}\n"
-        if rules != self.applied:
-            self.load(f"table ip {self.name} {{ chain lb {{ type nat hook prerouting priority -100\n{rules}}}\n}}\n")
-            self.applied = rules
-        return answers
+                requests += f"ip daddr {address} tcp dport {listener.protocol_port} "
+                requests += f"dnat to jhash ip saddr . tcp sport mod {len(up)} map {{ {choices} }}\n"
+                replies += f"ct direction reply ct original ip daddr {address} tcp sport {listener.protocol_port} "
+                replies += f"ip saddr != {{ {backends} }} drop\n"
+        chains = f"chain lb {{ type nat hook prerouting priority -100\n{requests}}}\n"
+        chains += f"chain back {{ type filter hook forward priority 0\n{replies}}}\n"
+        if chains != self.applied:
+            self.load(f"table ip {self.name} {{ {chains}}}\n")
+            self.applied = chains
+        return used
 
     def load(self, table: str) -> None:
         shell("nft -f -", f"table ip {self.name}\ndelete table ip {self.name}\n{table}")
 
     def remove(self) -> None:
         self.load("")
+        self.neutron.delete_port(self.port)
+        shell(f"ip address flush to {self.source}/32")
 
 
 class Proxy:
@@ -146,12 +167,12 @@ class Proxy:
                 text += f"server {member.id} {member.ip_address}:{member.protocol_port}{options}\n"
         return text
 
-    def apply(self, balancer: Any, floating: list[str]) -> bool:
-        """Returns whether each pool has a member that answers."""
+    def apply(self, balancer: Any, floating: list[str]) -> set[str]:
+        """Returns the ids of the members that get connections."""
         for address in floating:
             shell(f"ip -n {self.name} address replace {address} dev eth0; ip route replace {address} via {self.own}")
         text, file = self.configuration(balancer), STATE / f"configuration/{self.name}.cfg"
-        if text != self.applied:
+        if text != self.applied and (balancer.provisioning_status != "ACTIVE" or not self.processes):
             file.write_text(text)
             former = ["-x", self.socket, "-sf", str(self.processes[-1].pid)] if self.processes else []
             command = ["nsenter", f"--net=/run/netns/{self.name}", "haproxy", "-db", "-f", str(file), *former]
@@ -161,7 +182,8 @@ class Proxy:
             self.applied = text
         if f"Pid: {self.processes[-1].pid}\n" not in self.ask("show info"):
             raise ConnectionError("HAProxy is starting")
-        return not any(",BACKEND," in row and ",DOWN," in row for row in self.ask("show stat").splitlines())
+        rows = [row.split(",") for row in self.ask("show stat").splitlines() if row]
+        return {row[1] for row in rows if row[17].startswith(("UP", "no check"))}
 
     def ask(self, command: str) -> str:
         with socket.socket(socket.AF_UNIX) as connection:
@@ -176,16 +198,41 @@ class Proxy:
         shell(f"ip link delete {self.name}; ip netns delete {self.name}; rm -f {self.socket}")
 
 
+def fail(balancer: Any) -> bool:
+    """Ends the pending change of a member without applying it, if the switch says so."""
+    switches = STATE / "switches"
+    members = [one for pool in balancer.pools for one in pool.members if one.provisioning_status == "PENDING_UPDATE"]
+    if not (members and switches.exists() and "failing-members" in switches.read_text()):
+        return False
+    status = {
+        kind: [{"id": one.id, "provisioning_status": state} for one in resources]
+        for kind, resources, state in (
+            ("members", members, "ERROR"),
+            ("listeners", balancer.listeners, "ERROR"),
+            ("pools", balancer.pools, "ACTIVE"),
+            ("loadbalancers", [balancer], "ACTIVE"),
+        )
+    }
+    print(driver_updater.DriverUpdater().update_loadbalancer_status(status), flush=True)
+    return True
+
+
 def complete(balancer: Any, path: Proxy | Translator) -> None:
     """Applies the state of the database, and ends the pending change."""
     leaves, operating = balancer.provisioning_status == "PENDING_DELETE", "OFFLINE"
+    health = []
     if leaves:
         path.remove()
     else:
         floating = [file.name.rsplit("-", 1)[1] for file in STATE.glob(f"floating-ips/{balancer.vip.port_id}-*")]
-        answers = path.apply(balancer, floating)
+        used = path.apply(balancer, floating)
         if balancer.enabled:
+            answers = all(any(one.id in used for one in pool.members) for _, pool in served(balancer))
             operating = "ONLINE" if answers else "ERROR"
+        for member in (one for pool in balancer.pools for one in pool.members):
+            state = "OFFLINE" if not member.enabled else "ONLINE" if member.id in used else "ERROR"
+            if state != member.operating_status:
+                health.append({"id": member.id, "operating_status": state})
 
     def ended(resources: list[Any], with_parent: bool) -> list[dict[str, str]]:
         return [
@@ -198,12 +245,13 @@ def complete(balancer: Any, path: Proxy | Translator) -> None:
         "loadbalancers": [{"id": balancer.id, "operating_status": operating}, *ended([balancer], leaves)],
         "listeners": ended(balancer.listeners, leaves),
         "pools": ended(balancer.pools, leaves),
+        "members": health[:],
     }
     for pool in balancer.pools:
         goes = leaves or pool.provisioning_status == "PENDING_DELETE"
-        status.setdefault("members", []).extend(ended(pool.members, goes))
+        status["members"].extend(ended(pool.members, goes))
         status.setdefault("healthmonitors", []).extend(ended([pool.health_monitor], goes))
-    if balancer.provisioning_status != "ACTIVE" or balancer.operating_status != operating:
+    if balancer.provisioning_status != "ACTIVE" or balancer.operating_status != operating or health:
         print(driver_updater.DriverUpdater().update_loadbalancer_status(status), flush=True)
 
 
@@ -221,6 +269,7 @@ def work() -> None:
             for balancer in balancers:
                 if balancer.id not in paths:
                     paths[balancer.id] = Translator(balancer) if balancer.provider == "ovn" else Proxy(balancer)
-                complete(balancer, paths[balancer.id])
+                if not fail(balancer):
+                    complete(balancer, paths[balancer.id])
         except Exception:
             traceback.print_exc()

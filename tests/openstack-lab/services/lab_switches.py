@@ -30,8 +30,10 @@ def call(
     for switch, part in (("no-tags", "/tags"), ("no-security-groups", "/security-group")):
         if switch in switches and service == "neutron" and part in path:
             return refuse("404 Not Found", "The resource could not be found.")
-    if switches and service == "neutron" and environ["REQUEST_METHOD"] == "POST":
+    if switches and service in ("neutron", "octavia") and environ["REQUEST_METHOD"] == "POST":
         body = json.load(environ["wsgi.input"])
+        if "default-ovn" in switches and "loadbalancer" in body:
+            body["loadbalancer"].setdefault("provider", "ovn")
         for resource in body.values():
             if "no-security-groups" in switches and "security_groups" in resource:
                 return refuse("400 Bad Request", "Unrecognized attribute(s) 'security_groups'")

@@ -14,6 +14,7 @@ use hoist::deploy::error::StepError;
 use hoist::deploy::event::{Event, Events, ServiceProgress};
 use hoist::deploy::state::audit;
 use hoist::deploy::{DeployError, Operator};
+use hoist::hosts::openstack::CloudInputs;
 use hoist::plan::operations::in_service::{Decision, InService};
 use hoist::plan::operations::rolling::UpgradeRequest;
 use hoist::plan::{DownPlanOptions, Intent, UpOptions};
@@ -367,11 +368,21 @@ pub fn operator(state: &Path) -> Operator {
         context: "default".to_owned(),
         reason: "this machine has no engine".to_owned(),
     };
+    let login = [
+        ("OS_AUTH_URL", "https://cloud.test/identity/v3"),
+        ("OS_TOKEN", "token"),
+        ("OS_PROJECT_ID", "demo"),
+    ];
     Operator {
         state: state.to_owned(),
         // Not even root can create the folder for the sockets of SSH here.
         runtime: "/dev/null/hoist".into(),
         context: Err(Arc::new(no_engine)),
+        clouds: CloudInputs {
+            variables: login.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+            directory: state.to_owned(),
+            ask_password: None,
+        },
         ..deploy::operator()
     }
 }

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use super::commands::{self, Command, Invocation, web_to_next};
 use super::files::HOSTS;
 use super::observed::{items, of_cluster, text};
+use super::whole_change::{Calls, Printed};
 
 const INGRESS: &str = "the ingress";
 
@@ -26,6 +27,7 @@ struct Announced {
     certain: BTreeSet<String>,
     /// These change only if they need to, such as a service that the command waits for.
     possible: BTreeSet<String>,
+    printed: Printed,
 }
 
 /// A dry run, and the objects at its time.
@@ -33,24 +35,37 @@ pub struct DryRun {
     announced: Result<Announced, DeployError>,
     before: BTreeMap<String, Vec<Value>>,
     has_changed_objects: bool,
+    own_calls: Option<String>,
+    later_calls: Calls,
 }
 
 impl DryRun {
     /// Returns `None` if the command is not one of the pipeline, or has no dry run.
     pub async fn of(invocation: &Invocation, pool: &VirtualPool, state: &Path) -> Option<DryRun> {
         let (before, operator) = (pool.with(objects), invocation.operator(state));
-        let planning = Box::pin(announced(invocation, &operator));
+        let (planning, calls) = (Box::pin(announced(invocation, &operator)), Calls::of(pool));
         let announced = pool.client("dry run").run(planning).await?.transpose()?;
         Some(DryRun {
             announced,
             has_changed_objects: without_tasks(before.clone()) != without_tasks(pool.with(objects)),
             before,
+            own_calls: calls.in_dry_run(),
+            later_calls: Calls::of(pool),
         })
+    }
+
+    /// Describes the calls of the dry run, and those since then that lack a printed step or the lock.
+    pub fn outside_plan(&self) -> Option<String> {
+        let outside = || self.later_calls.outside(&self.announced.as_ref().ok()?.printed);
+        self.own_calls
+            .clone()
+            .or_else(outside)
+            .or(self.later_calls.without_lock())
     }
 
     /// Describes how the changes since the dry run differ from it.
     pub fn difference(&self, pool: &VirtualPool) -> Option<String> {
-        let Announced { certain, possible } = match &self.announced {
+        let Announced { certain, possible, .. } = match &self.announced {
             _ if self.has_changed_objects => return Some("the dry run has changed objects".to_owned()),
             Ok(announced) => announced,
             Err(error) => return Some(format!("the dry run has failed: {error}")),
@@ -111,13 +126,27 @@ async fn announced(invocation: &Invocation, operator: &Operator) -> Result<Optio
             announced
                 .possible
                 .extend(planned.volumes.iter().map(|one| format!("volume {}", one.name)));
+            announced.printed.sequence.extend(planned.services);
             return Ok(Some(announced));
         }
         (Command::Drain(host), _) => {
             let planned = manage_hosts::planned_drain(&project, operator, &[host.to_owned()]).await?;
             let moves = planned.sequence.iter().flat_map(|(_, effects)| &effects.moves);
             let own = moves.filter_map(|one| Some(one.service.strip_prefix("shop_")?.to_owned()));
-            (Plan::default(), own.chain(planned.services).collect())
+            let services = own.chain(planned.services).collect();
+            (planned.plan, services)
+        }
+        (Command::Activate(host), _) => {
+            let plan = manage_hosts::NodeRequest::Activate(&[host.to_owned()])
+                .planned(&project, operator)
+                .await?;
+            let mut announced = Announced {
+                printed: Printed::of(&plan),
+                ..Announced::default()
+            };
+            // Swarm starts the replicas of global services.
+            announced.possible.insert("service agent".to_owned());
+            return Ok(Some(announced));
         }
         _ => return Ok(None),
     };
@@ -129,6 +158,8 @@ async fn announced(invocation: &Invocation, operator: &Operator) -> Result<Optio
     announced
         .certain
         .extend(services.iter().map(|name| format!("service {name}")));
+    announced.printed = Printed::of(&plan);
+    announced.printed.sequence = services;
     Ok(Some(announced))
 }
 

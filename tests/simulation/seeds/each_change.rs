@@ -26,8 +26,11 @@ pub struct Watched {
 pub fn watch(pool: &VirtualPool, command: Command) -> Arc<Mutex<Watched>> {
     let watched = Arc::<Mutex<Watched>>::default();
     let own = Arc::clone(&watched);
-    // Hosts belong to all projects, so a drain takes no project's lock.
-    let needs_lock = !matches!(command, Command::Drain(_) | Command::Activate(_));
+    // Hosts belong to all projects.
+    let lock = match command {
+        Command::Drain(_) | Command::Activate(_) => labels::LOCK_OF_POOL,
+        _ => "shop",
+    };
     pool.observe(move |state, change| {
         let mut own = own.lock().unwrap();
         let changes_replicas = [" /services/", " /containers/"]
@@ -41,7 +44,7 @@ pub fn watch(pool: &VirtualPool, command: Command) -> Arc<Mutex<Watched>> {
             && !(observed::containers(state, "shop").iter()).any(|found| change.call.contains(&found.id));
         own.count_replicas(state);
         match change.is_done {
-            false if needs_lock && !only_asks && (changes_replicas || changes_data) => own.check_lock(state, change),
+            false if !only_asks && (changes_replicas || changes_data) => own.check_lock(state, lock, change),
             true if change.name.starts_with("hoist-revision-") => {
                 let users = own.revisions.entry(change.name.to_owned()).or_default();
                 users.push(change.client.to_owned());
@@ -53,9 +56,10 @@ pub fn watch(pool: &VirtualPool, command: Command) -> Arc<Mutex<Watched>> {
 }
 
 impl Watched {
-    fn check_lock(&mut self, state: &mut State, change: Change<'_>) {
+    fn check_lock(&mut self, state: &mut State, name: &str, change: Change<'_>) {
         // Without a leader, the lock cannot change hands.
-        let Some(lock) = observed::of_cluster(state, "/configs/hoist-lock-shop").filter(|_| state.leader().is_some())
+        let Some(lock) =
+            observed::of_cluster(state, &format!("/configs/hoist-lock-{name}")).filter(|_| state.leader().is_some())
         else {
             return;
         };

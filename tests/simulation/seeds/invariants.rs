@@ -28,6 +28,9 @@ pub enum Invariant {
     OneVerdict,
     /// A command changes what its dry run has announced, and nothing else.
     AsPlanned,
+    /// Each changing call belongs to a printed step or to the lock and the records, and is made under the lock. A dry
+    /// run makes none.
+    WholeChange,
     /// The same command again succeeds, and gives the state without faults.
     Converges,
     /// No object is left that the state without faults lacks.
@@ -132,8 +135,10 @@ impl<'a> Checks<'a> {
     /// Checks the changes of the scenario without faults, and those of the repetition.
     pub fn as_planned(&mut self, dry_run: Option<&DryRun>, repeated: &Outcome) {
         self.check(Invariant::AsPlanned, self.prepared.unplanned.clone());
+        self.check(Invariant::WholeChange, self.prepared.outside_plan.clone());
         if let Some(dry_run) = dry_run.filter(|_| repeated.ending == Ending::Succeeded) {
             self.check(Invariant::AsPlanned, dry_run.difference(self.pool));
+            self.check(Invariant::WholeChange, dry_run.outside_plan());
         }
     }
 

@@ -13,6 +13,7 @@ use super::commands::{Command, Invocation};
 use super::dry_runs::DryRun;
 use super::files::{Addition, File, HOSTS, Health, Shop, WEB, WORKERS};
 use super::observed::{self, Summary};
+use super::whole_change::Calls;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Scenario {
@@ -76,6 +77,8 @@ pub struct Prepared {
     pub changes: u64,
     /// How the changes without faults differ from their dry run.
     pub unplanned: Option<String>,
+    /// The same for its calls.
+    pub outside_plan: Option<String>,
     pub running_after: BTreeMap<String, usize>,
     pub revisions_after: BTreeMap<u64, Value>,
 }
@@ -194,7 +197,7 @@ impl Scenario {
             revisions_before = pool.with(observed::revisions);
         });
         let (file, command) = commands[commands.len() - 1];
-        let (mut result, mut changes, mut unplanned) = (None, 0, None);
+        let (mut result, mut changes, mut unplanned, mut outside_plan) = (None, 0, None, None);
         aged_pool::prepare(&before, async |pool| {
             let summary_before = pool.with(observed::summary);
             let containers_before = pool.with(|state| observed::containers(state, "shop"));
@@ -205,9 +208,10 @@ impl Scenario {
                 waits_for_lock: false,
             };
             let dry_run = DryRun::of(&invocation, pool, aged_pool::state_directory().path()).await;
-            let of_dry_run = pool.changes();
+            let (of_dry_run, calls) = (pool.changes(), Calls::of(pool));
             aged_pool::run_all(pool, &[(file, command)]).await;
             changes = pool.changes() - of_dry_run;
+            outside_plan = dry_run.as_ref().and_then(DryRun::outside_plan).or(calls.without_lock());
             unplanned = dry_run
                 .filter(|_| !file.is_never_healthy())
                 .and_then(|dry_run| dry_run.difference(pool));
@@ -229,6 +233,7 @@ impl Scenario {
             after,
             changes,
             unplanned,
+            outside_plan,
             running_after,
             revisions_after,
         }

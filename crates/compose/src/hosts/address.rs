@@ -23,7 +23,7 @@ pub(crate) fn apply(project: &mut Project, tree: &Node, findings: &mut Findings)
     };
     let read = match (node.get("virtual"), node.get("load_balancer")) {
         (Some(address), None) => address.as_text().map(|text| virtual_address(project, text)),
-        (None, Some(own)) => super::text(own, "floating_ip").map(|text| load_balancer(project, text)),
+        (None, Some(own)) => super::text(own, "floating_ip").map(|text| load_balancer(project, text, own)),
         _ if node.scalar_text().as_deref() == Some("false") => Some(Ok(PoolAddress::None)),
         _ => Some(Err((
             "`address` needs either `virtual` or `load_balancer`",
@@ -55,7 +55,7 @@ fn virtual_address(project: &Project, text: &str) -> Result<PoolAddress, Refusal
     ))
 }
 
-fn load_balancer(project: &mut Project, floating_ip: String) -> Result<PoolAddress, Refusal> {
+fn load_balancer(project: &mut Project, floating_ip: String, node: &Node) -> Result<PoolAddress, Refusal> {
     if !project.hosts.values().all(is_in_cloud) {
         return Err((
             "`load_balancer` needs a pool whose hosts are all OpenStack servers",
@@ -88,6 +88,8 @@ fn load_balancer(project: &mut Project, floating_ip: String) -> Result<PoolAddre
         floating_ip,
         subnet,
         clients,
+        provider: super::text(node, "provider"),
+        flavor: super::text(node, "flavor"),
     }))
 }
 

@@ -83,6 +83,10 @@ pub struct LoadBalancer {
     pub subnet: Cidr,
     /// The IPv4 networks that each `publish_to` admits.
     pub clients: Vec<Cidr>,
+    /// Octavia's provider. `None`: the cloud's default.
+    pub provider: Option<String>,
+    /// The name or id of one of Octavia's flavors. `None`: the cloud's default.
+    pub flavor: Option<String>,
 }
 
 /// `address`, `ingress`, `acme` and `controller` of `x-pool`.

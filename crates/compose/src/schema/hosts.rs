@@ -59,7 +59,8 @@ const POOL: Object = closed(&[
 
 const ADDRESS: Object = closed(&[key("virtual", TEXT), key("load_balancer", In(&LOAD_BALANCER))]);
 
-const LOAD_BALANCER: Object = closed(&[key("floating_ip", TEXT)]).requires(&["floating_ip"]);
+const LOAD_BALANCER: Object =
+    closed(&[key("floating_ip", TEXT), key("provider", TEXT), key("flavor", TEXT)]).requires(&["floating_ip"]);
 
 const POOL_INGRESS: Object = closed(&[key("trusted_proxies", DISTINCT_TEXTS), key("proxy_protocol", BOOLEAN)]);
 

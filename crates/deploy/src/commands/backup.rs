@@ -27,14 +27,16 @@ pub use self::{
 use crate::error::{DeployError, UnattendedError};
 use crate::lock::Lock;
 use crate::operator::Operator;
-use crate::pipeline::{Command, Locking, Planned, Planner};
-use crate::pool::{self, Pool, PoolSurvey};
+use crate::pipeline::planner::{Description, Planner, Planning};
+use crate::pipeline::{Command, Locking, Planned};
+use crate::pool;
+pub use crate::pool::usable_hosts;
 use crate::session::Session;
 use crate::state::contents::Contents;
 use hoist_compose::Project;
 use hoist_engine::backups::NO_REPOSITORY;
 use hoist_engine::jobs::{self, BACKUP, JobState};
-use hoist_engine::observation::{Observation, ObservedNode};
+use hoist_engine::observation::Observation;
 use hoist_plan::Plan;
 use hoist_plan::data::{self, DataSource};
 
@@ -67,38 +69,19 @@ pub fn named_source(project: &Project, word: &str) -> Result<DataSource, DeployE
     Ok(found.ok_or(UnattendedError::NotLocal { volume, known })?)
 }
 
-/// Returns the pool without the hosts that are down.
-pub fn usable_hosts(project: &Project, survey: &PoolSurvey) -> Result<Pool, DeployError> {
-    let mut pool = survey.to_pool(project)?;
-    let may_answer = |node: &ObservedNode| node.ready || node.unknown;
-    (pool.engines.hosts).retain(|host, _| ObservedNode::of_host(&pool.nodes, host).is_some_and(may_answer));
-    Ok(pool)
-}
-
 /// Changes nothing of the project, and gives a session.
 struct Access(Locking);
 
 impl Planner for Access {
-    type Sequence = ();
-
-    fn locking(&self) -> Locking {
-        self.0
+    fn describe(&self, _: &Project) -> Result<Description<'_>, DeployError> {
+        Ok(Description {
+            locking: self.0,
+            ..Description::RESTORING
+        })
     }
 
-    fn sends_images(&self) -> bool {
-        true
-    }
-
-    fn pool(&self, project: &Project, survey: &PoolSurvey) -> Result<Pool, DeployError> {
-        usable_hosts(project, survey)
-    }
-
-    async fn plan(&self, _: &Session, _: &Observation) -> Result<Planned<()>, DeployError> {
-        Ok(Planned::new(Plan::default(), ()))
-    }
-
-    fn reports_addresses(&self) -> bool {
-        false
+    fn plan<'a>(&'a self, _: &'a Arc<Session>, _: &'a Observation) -> Planning<'a> {
+        Box::pin(async { Ok(Planned::new(Plan::default(), ()).into()) })
     }
 }
 
@@ -120,7 +103,7 @@ pub async fn list(project: &Arc<Project>, operator: &Operator) -> Result<Vec<Sna
 
 /// Lists the snapshots as a part of another command, which needs the repository.
 pub async fn list_in(command: Command<'_>, lock: &Lock) -> Result<Vec<Snapshot>, DeployError> {
-    list_on_spare_host(&command.change_with(&Access(Locking::Never), lock).await?.session).await
+    list_on_spare_host(&command.change_under(lock, &Access(Locking::Never)).await?.session).await
 }
 
 async fn reading_session(project: &Arc<Project>, operator: &Operator) -> Result<Session, DeployError> {

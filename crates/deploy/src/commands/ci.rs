@@ -42,11 +42,11 @@ pub async fn create(project: &Project, operator: &Operator, name: &str) -> Resul
                 ));
             }
             let hosts = with_sessions(project, &survey, &sessions)?;
-            lock.take_if_led(&survey.engines, &survey.tunnels).await?;
+            let (held, _) = lock.take_if_led(&survey.engines, &survey.tunnels).await?;
             let key = KeyPair::generate(name).await.map_err(DeployError::Provider)?;
             // The record comes first, so that `revoke` knows the name after an interruption.
             let files = store.enrol_other(&enrolled_name(name)).map_err(failed)?;
-            sessions.publish(store, operator).await?;
+            sessions.publish(held, store, operator).await?;
             let logins = try_join_all(
                 hosts
                     .into_iter()

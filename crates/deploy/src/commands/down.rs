@@ -5,7 +5,6 @@ mod question;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 pub use images::RemovedImages;
@@ -15,24 +14,25 @@ use super::manage_hosts::finished;
 use crate::data;
 use crate::error::DeployError;
 use crate::hosts::cloud_volumes::removal::{self, VolumeRemoval};
-use crate::hosts::{remove_hosts, resources};
+use crate::hosts::remove_hosts;
+use crate::lock::held::Held;
 use crate::lock::{self, Lock};
 use crate::operator::Operator;
-use crate::pipeline::{self, Command, Planned, Planner};
+use crate::pipeline::planner::{Change, Description, Observes, Planner, Planning};
+use crate::pipeline::{Command, Outcome, Planned, Run};
 use crate::pool::{self, ports};
 use crate::session::Session;
 use crate::state::command_text;
 use crate::state::revisions::Revisions;
-use crate::step_context::StepContext;
-use crate::steps::execute;
-use crate::steps::{bind_copies, hooks, stop_timeout};
+use crate::steps::{bind_copies, hooks, resources};
 use futures_util::future::BoxFuture;
 use hoist_compose::Project;
 use hoist_engine::error::Logged;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engines, Observation, labels};
 use hoist_hosts::{Host, ProviderKind, ResourceChange};
-use hoist_plan::{self as plan, Note, Plan, Step};
+use hoist_plan::{self as plan, Action, Note, Plan};
+use parking_lot::Mutex;
 
 /// Options of `down`.
 #[derive(Debug, Clone, Default)]
@@ -100,38 +100,26 @@ async fn remove(
     lock: &Lock,
 ) -> Result<(), DeployError> {
     let (started, planner) = (Instant::now(), Down::new(project, &options));
-    let (mut changes, volumes, hooks_outcome) = match Command::new(project, operator, None, "")
-        .change_with(&planner, lock)
-        .await
-    {
-        Ok(done) => {
-            let ProjectRemoval { volumes, context, .. } = done.planned.sequence;
-            (
-                done.changes,
-                volumes.filter(|_| planner.forces_hosts()),
-                hooks::check_pre_stop(&context),
-            )
-        }
-        Err(error) => {
-            if matches!(error, DeployError::NoHosts { .. }) && options.what.volumes && options.what.services.is_empty()
-            {
-                data::remembered::store(project, operator, &[]);
-            }
-            (0, planner.without_cluster(error)?, Ok(()))
-        }
-    };
+    let mut run = Run::new(Command::new(project, operator, None, ""), &planner, Some(lock))?;
+    let outcome = run.finish().await;
+    if matches!(outcome, Err(DeployError::NoHosts { .. })) && options.what.volumes && options.what.services.is_empty() {
+        data::remembered::store(project, operator, &[]);
+    }
+    let (_, late) = planner.and_late_volumes(outcome, &run, operator).await?;
+    // What is left of the pool has no cluster to hold a lock.
+    let (mut changes, (held, _)) = (run.so_far.changes, lock.take_if_led(&no_engines(), &[]).await?);
     if planner.removes_hosts() {
         lock.leave_to_the_cluster().await;
         changes += remove_hosts::remove_hosts(project, operator, options.force, Some(&project.name)).await?;
-    } else if !planner.has_cluster.load(Ordering::Relaxed) {
+    } else if run.so_far.session.is_none() {
         let unused = ports::usage(&Observation::default(), ports::Ports::new());
-        changes += resources::update_ports(operator, &pool::providers(project, operator)?, &unused).await?;
+        changes += resources::update_ports(held, operator, &pool::providers(project, operator)?, &unused).await?;
     }
-    changes += removal::run(volumes.as_ref(), operator, &no_engines(), false)
-        .await?
-        .len();
+    if !late.is_empty() {
+        changes += removal::run(held, project, operator, &no_engines(), &late).await?;
+    }
     finished("down", project, operator, changes, started);
-    hooks_outcome
+    run.so_far.context.as_ref().map_or(Ok(()), hooks::check_pre_stop)
 }
 
 /// Plans `down` without changing anything.
@@ -147,24 +135,19 @@ pub fn plan<'a>(
     Box::pin(async move {
         let options = &without_shared_hosts(project, operator, options);
         let planner = Down::new(project, options);
-        let (mut plan, volumes) = match pipeline::dry_run(project, operator, &planner, &mut Plan::default()).await {
-            Ok(planned) => (planned.plan, planned.sequence.shown_volumes),
-            Err(error) => {
-                let volumes = planner.without_cluster(error)?;
-                (
-                    Plan::default(),
-                    removal::run(volumes.as_ref(), operator, &no_engines(), true).await?,
-                )
-            }
-        };
-        let hosts = planner.plan_hosts(operator).await?;
-        plan.steps.extend(
-            volumes
-                .into_iter()
-                .map(|(change, _)| Step::from(change))
-                .chain(hosts.steps),
-        );
-        plan.notes.extend(hosts.notes);
+        let mut run = Run::new(
+            Command::new(&Arc::new(project.clone()), operator, None, ""),
+            &planner,
+            None,
+        )?;
+        let outcome = run.finish().await;
+        let (mut plan, changes) = planner.and_late_volumes(outcome, &run, operator).await?;
+        if planner.removes_hosts() {
+            let hosts = remove_hosts::planned(project, operator, options.force, Some(&project.name)).await?;
+            plan.steps.extend(hosts.steps);
+            plan.notes.extend(hosts.notes);
+        }
+        plan.put_last((!changes.is_empty()).then_some(Action::RemoveCloudVolumes { changes }));
         Ok(plan)
     })
 }
@@ -179,18 +162,93 @@ fn no_engines() -> Engines {
 struct Down<'a> {
     project: &'a Project,
     options: &'a DownOptions,
-    has_cluster: AtomicBool,
+    /// The Cinder volumes that go after the hosts.
+    late_volumes: Mutex<Vec<ResourceChange>>,
 }
 
-/// What `down` removes after its steps.
-struct ProjectRemoval<'a> {
-    context: StepContext,
-    images: BTreeSet<String>,
-    volumes: Option<VolumeRemoval<'a>>,
-    /// Only for a dry run or a question.
-    shown_volumes: Vec<(ResourceChange, u64)>,
-    /// No service of the project remains.
-    is_complete: bool,
+impl Planner for Down<'_> {
+    fn describe(&self, _: &Project) -> Result<Description<'_>, DeployError> {
+        Ok(Description {
+            observes: Observes::Existing,
+            changes_definitions: !self.options.hosts,
+            ..Description::ON_EXISTING
+        })
+    }
+
+    fn plan<'a>(&'a self, session: &'a Arc<Session>, observed: &'a Observation) -> Planning<'a> {
+        Box::pin(async move {
+            let (project, options, operator, pool) = (self.project, self.options, &session.operator, &session.pool);
+            // Check this before anything stops, so that a refused command changes nothing.
+            let mut losses = Vec::new();
+            if self.removes_hosts() {
+                (_, losses) = remove_hosts::losses(project, operator, options.force, Some(&project.name)).await?;
+            }
+            if options.what.volumes && !options.hosts && !options.force {
+                check_all_answer(pool, observed)?;
+            }
+            // Without a Compose file, the last revision defines the services and the order in which
+            // they stop.
+            let applied = match options.what.whole && project.services.is_empty() {
+                true => history::last_applied(project, operator, pool).await,
+                false => None,
+            };
+            let applied = applied.as_ref().unwrap_or(project);
+            check_named(applied, observed, &options.what)?;
+            let left = plan::left_running(applied, observed, &options.what);
+            if options.hosts && !options.force && !left.is_empty() {
+                return Err(DeployError::ServicesLeft {
+                    project: project.name.clone(),
+                    services: left.into_iter().map(str::to_owned).collect(),
+                });
+            }
+            let is_complete = left.is_empty();
+            let mut images = BTreeSet::new();
+            if let Some(which) = options.images {
+                let revisions = Revisions::of(&project.name, operator, &pool.engines);
+                // An unreadable revision must not keep a project from being removed.
+                let last = revisions.last_services(observed).await.logged().flatten();
+                images = images::select(applied, observed, &last.unwrap_or_default(), &options.what, which);
+            }
+            for host in silent_hosts(pool, observed).into_iter().filter(|_| !options.hosts) {
+                operator.events.warn_with(
+                    format!("host `{host}` does not answer, so its containers and volumes stay"),
+                    "repeat this command when the host answers",
+                );
+            }
+            let mut plan = plan::down(applied, observed, &options.what);
+            let volumes = VolumeRemoval::of(project, observed, &options.what);
+            let volumes = removal::plan(volumes.as_ref(), operator, &pool.engines).await?;
+            if session.is_dry_run {
+                let note = |image| Note::of(format!("image `{image}` is removed, unless it is still in use"));
+                plan.notes.extend(images.iter().map(note));
+            } else if options.what.volumes && observed.target().is_cluster() && operator.events.can_ask() {
+                Box::pin(question::ask(
+                    &session.step_context(),
+                    observed,
+                    &plan,
+                    &volumes,
+                    &losses,
+                ))
+                .await?;
+            }
+            let changes = Vec::from_iter(volumes.into_iter().map(|(change, _)| change));
+            // Hosts that are deleted give up their Cinder volumes also if they do not answer.
+            if options.hosts && options.force {
+                self.late_volumes.lock().clone_from(&changes);
+            } else if !changes.is_empty() {
+                plan.put_last([Action::RemoveCloudVolumes { changes }]);
+            }
+            let replicas = observed
+                .replicas
+                .iter()
+                .filter(|replica| options.what.is_chosen(replica.service()));
+            let rest = Planned::new(plan, images);
+            Ok(Change {
+                kills: (replicas.collect(), options.what.timeout),
+                ..rest.run_by(move |held, images| self.remove_rest(held, session, observed, images, is_complete))
+            })
+        })
+    }
 }
 
 impl<'a> Down<'a> {
@@ -198,7 +256,7 @@ impl<'a> Down<'a> {
         Down {
             project,
             options,
-            has_cluster: project.hosts.is_empty().into(),
+            late_volumes: Mutex::default(),
         }
     }
 
@@ -206,145 +264,59 @@ impl<'a> Down<'a> {
         self.options.hosts && !self.project.hosts.is_empty()
     }
 
-    /// Hosts that are deleted give up their Cinder volumes also if they do not answer.
-    fn forces_hosts(&self) -> bool {
-        self.options.hosts && self.options.force
-    }
-
-    async fn plan_hosts(&self, operator: &Operator) -> Result<Plan, DeployError> {
-        if !self.removes_hosts() {
-            return Ok(Plan::default());
-        }
-        remove_hosts::planned(self.project, operator, self.options.force, Some(&self.project.name)).await
-    }
-
-    /// Returns the volumes to delete if the command continues after this error of the pipeline.
-    fn without_cluster(&self, error: DeployError) -> Result<Option<VolumeRemoval<'a>>, DeployError> {
-        use DeployError::{Cluster, Engine, NoHosts, NoLeader, NotReady};
-        match error {
-            _ if self.has_cluster.load(Ordering::Relaxed) => return Err(error),
-            NoHosts { .. } => {}
-            // Partially created hosts never answer. Their removal checks whether they may have data.
-            NotReady { .. } | NoLeader { .. } | Cluster(_) | Engine(_) if self.options.hosts => {}
-            _ => return Err(error),
-        }
-        Ok(VolumeRemoval::of(
-            self.project,
-            &Observation::default(),
-            &self.options.what,
-        ))
-    }
-}
-
-impl<'a> Planner for Down<'a> {
-    type Sequence = ProjectRemoval<'a>;
-
-    fn deploys(&self) -> bool {
-        false
-    }
-
-    fn changes_definitions(&self) -> bool {
-        !self.options.hosts
-    }
-
-    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
-        self.has_cluster.store(true, Ordering::Relaxed);
-        session.observe_existing().await
-    }
-
-    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Self::Sequence>, DeployError> {
-        let (project, options, operator, pool) = (self.project, self.options, &session.operator, &session.pool);
-        // Check this before anything stops, so that a refused command changes nothing.
-        let hosts = self.plan_hosts(operator).await?;
-        if options.what.volumes && !options.hosts && !options.force {
-            check_all_answer(pool, observed)?;
-        }
-        // Without a Compose file, the last revision defines the services and the order in which
-        // they stop.
-        let applied = match options.what.whole && project.services.is_empty() {
-            true => history::last_applied(project, operator, pool).await,
-            false => None,
-        };
-        let applied = applied.as_ref().unwrap_or(project);
-        check_named(applied, observed, &options.what)?;
-        let left = plan::left_running(applied, observed, &options.what);
-        if options.hosts && !options.force && !left.is_empty() {
-            return Err(DeployError::ServicesLeft {
-                project: project.name.clone(),
-                services: left.into_iter().map(str::to_owned).collect(),
-            });
-        }
-        let is_complete = left.is_empty();
-        let mut images = BTreeSet::new();
-        if let Some(which) = options.images {
-            let revisions = Revisions::of(&project.name, operator, &pool.engines);
-            // An unreadable revision must not keep a project from being removed.
-            let last = revisions.last_services(observed).await.logged().flatten();
-            images = images::select(applied, observed, &last.unwrap_or_default(), &options.what, which);
-        }
-        for host in silent_hosts(pool, observed).into_iter().filter(|_| !options.hosts) {
-            operator.events.warn_with(
-                format!("host `{host}` does not answer, so its containers and volumes stay"),
-                "repeat this command when the host answers",
-            );
-        }
-        let (mut plan, context) = (plan::down(applied, observed, &options.what), session.step_context());
-        let volumes = VolumeRemoval::of(project, observed, &options.what);
-        let asks = options.what.volumes && observed.target().is_cluster() && operator.events.can_ask();
-        let shown = volumes.as_ref().filter(|_| asks || session.is_dry_run);
-        let shown_volumes = removal::run(shown, operator, &pool.engines, true).await?;
-        if session.is_dry_run {
-            let note = |image| Note::of(format!("image `{image}` is removed, unless it is still in use"));
-            plan.notes.extend(images.iter().map(note));
-        } else if asks {
-            Box::pin(question::ask(&context, observed, &plan, &shown_volumes, &hosts.notes)).await?;
-        }
-        let removal = ProjectRemoval {
-            context,
-            images,
-            volumes,
-            shown_volumes,
-            is_complete,
-        };
-        Ok(Planned::new(plan, removal))
-    }
-
-    async fn run_steps(
+    /// Returns the plan of the pipeline and the volumes to delete after it, if the command continues.
+    async fn and_late_volumes(
         &self,
+        outcome: Result<Outcome, DeployError>,
+        run: &Run<'_>,
+        operator: &Operator,
+    ) -> Result<(Plan, Vec<ResourceChange>), DeployError> {
+        use DeployError::{Cluster, Engine, NoHosts, NoLeader, NotReady};
+        match outcome {
+            Ok(outcome) => return Ok((outcome.planned.plan, self.late_volumes.lock().clone())),
+            Err(error) if run.so_far.session.is_some() || self.project.hosts.is_empty() => return Err(error),
+            Err(NoHosts { .. }) => {}
+            // Partially created hosts never answer. Their removal checks whether they may have data.
+            Err(NotReady { .. } | NoLeader { .. } | Cluster(_) | Engine(_)) if self.options.hosts => {}
+            Err(error) => return Err(error),
+        }
+        let volumes = VolumeRemoval::of(self.project, &Observation::default(), &self.options.what);
+        let changes = removal::plan(volumes.as_ref(), operator, &no_engines()).await?;
+        Ok((Plan::default(), changes.into_iter().map(|(change, _)| change).collect()))
+    }
+
+    /// Removes images and records. `is_complete`: no service of the project remains.
+    async fn remove_rest(
+        &self,
+        _: &Held,
         session: &Session,
         observed: &Observation,
-        planned: &Planned<Self::Sequence>,
+        images: BTreeSet<String>,
+        is_complete: bool,
     ) -> Result<usize, DeployError> {
         let (project, options, operator, pool) = (self.project, self.options, &session.operator, &session.pool);
-        let (own, context, what) = (&planned.sequence, &planned.sequence.context, &options.what);
-        let mut replicas = Vec::from_iter(&observed.replicas);
-        replicas.retain(|replica| what.is_chosen(replica.service()));
-        let steps = execute::execute(&planned.plan, context);
-        let mut changes = stop_timeout::during(context, replicas, what.timeout, steps).await?;
-        let volumes = own.volumes.as_ref().filter(|_| !self.forces_hosts());
-        changes += removal::run(volumes, operator, &pool.engines, false).await?.len();
-        if own.is_complete {
+        if is_complete {
             let is_deleted = |host: &&Host| {
                 options.hosts && host.provider != ProviderKind::Ssh && project.hosts.contains_key(&host.group)
             };
             let deleted: Vec<&str> = pool.hosts.iter().filter(is_deleted).map(|host| &*host.name).collect();
-            bind_copies::remove(context, observed, &deleted).await?;
+            bind_copies::remove(&session.step_context(), observed, &deleted).await?;
         }
         Box::pin(data::forget_removed(
             project,
             operator,
             &pool.engines,
             observed.clone(),
-            what,
+            &options.what,
         ))
         .await?;
         // After an interruption here, only the last revision has the digests of the images.
-        let images = images::remove(&own.images, &pool.engines, operator).await?;
-        if own.is_complete {
+        let images = images::remove(&images, &pool.engines, operator).await?;
+        if is_complete {
             // The revisions are of no use without the configs and secrets that they refer to.
             Revisions::of(&project.name, operator, &pool.engines).forget().await?;
         }
-        Ok(changes + images)
+        Ok(images)
     }
 }
 

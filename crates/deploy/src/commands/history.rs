@@ -275,7 +275,7 @@ pub(super) async fn restore(
         contents: Some(&contents),
         words,
     };
-    command.change_with(&planner, lock).await.map(drop)
+    command.change_under(lock, &planner).await.map(drop)
 }
 
 /// Plans [`roll_back_to`] without changing anything.
@@ -296,9 +296,7 @@ pub fn planned<'a>(
             contents: Some(&contents),
             words: "",
         };
-        Ok(pipeline::dry_run(&former, operator, &planner, &mut Plan::default())
-            .await?
-            .plan)
+        Ok(pipeline::dry_run::<()>(&former, operator, &planner).await?.plan)
     })
 }
 

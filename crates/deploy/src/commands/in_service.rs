@@ -12,12 +12,13 @@ use std::sync::Arc;
 use super::history;
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::lock;
+use crate::lock::held::Held;
 use crate::operator::Operator;
-use crate::pipeline::{self, Command, Locking, Planned, Planner};
+use crate::pipeline::planner::{Change, Description, Planner, Planning, Reads};
+use crate::pipeline::{self, Command, Locking, Planned};
 use crate::pool::ports;
 use crate::pool::{self, Pool};
 use crate::session::{Session, until_hosts_answer};
-use crate::state::contents::Contents;
 use crate::state::revisions::Revisions;
 use crate::step_context::StepContext;
 use crate::steps::{ingress, previous_containers, previous_version};
@@ -58,7 +59,7 @@ pub fn decide<'a>(
             }
             let command = Command::new(&project, operator, Some(decision.as_str()), &words);
             command
-                .change_with(&Deciding { decision, services }, lock)
+                .change_under(lock, &Deciding { decision, services })
                 .await
                 .map(drop)
         })
@@ -87,13 +88,7 @@ pub fn planned<'a>(
                 Vec::new(),
             ));
         }
-        pipeline::dry_run(
-            project,
-            operator,
-            &Deciding { decision, services },
-            &mut Plan::default(),
-        )
-        .await
+        pipeline::dry_run(project, operator, &Deciding { decision, services }).await
     })
 }
 
@@ -118,21 +113,44 @@ struct Deciding<'a> {
 }
 
 impl Planner for Deciding<'_> {
-    type Sequence = Vec<String>;
-
-    fn locking(&self) -> Locking {
-        match self.decision {
+    fn describe(&self, _: &Project) -> Result<Description<'_>, DeployError> {
+        Ok(Description {
             // The command to be cancelled holds the lock.
-            Decision::Cancel => Locking::Never,
-            _ => Locking::First,
-        }
+            locking: if self.decision == Decision::Cancel {
+                Locking::Never
+            } else {
+                Locking::First
+            },
+            reads: Reads::Nothing,
+            reports_addresses: self.decision == Decision::RollBack,
+            ..Description::DEPLOYING
+        })
     }
 
-    fn contents(&self, _: &Project) -> Result<Contents, DeployError> {
-        Ok(Contents::default())
+    fn plan<'a>(&'a self, session: &'a Arc<Session>, observed: &'a Observation) -> Planning<'a> {
+        Box::pin(async move {
+            let planned = self.planned(session, observed).await?;
+            let mut restored = planned.sequence.clone();
+            restored.retain(|_| self.decision == Decision::RollBack);
+            let report = move |observed: &Observation, _| {
+                for service in &restored {
+                    session.note(format!(
+                        "`{service}`: {}",
+                        previous_containers::restored_replicas(observed, service)
+                    ));
+                }
+                Ok(())
+            };
+            Ok(Change {
+                report: Some(Box::new(report)),
+                ..planned.run_by(|held, chosen| self.run(held, session, observed, chosen))
+            })
+        })
     }
+}
 
-    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Vec<String>>, DeployError> {
+impl Deciding<'_> {
+    async fn planned(&self, session: &Session, observed: &Observation) -> Result<Planned<Vec<String>>, DeployError> {
         let chosen = choose(observed, self.decision, self.services)?;
         let mut planned = Planned::new(Plan::default(), chosen.clone());
         // A cancelled upgrade is meant to stay incomplete.
@@ -185,11 +203,12 @@ impl Planner for Deciding<'_> {
         Ok(planned)
     }
 
-    async fn carry_out(
+    async fn run(
         &self,
+        _: &Held,
         session: &Session,
         observed: &Observation,
-        chosen: &Vec<String>,
+        chosen: Vec<String>,
     ) -> Result<usize, DeployError> {
         let (project, pool, decision) = (&session.project, &session.pool, self.decision);
         let context = session.step_context();
@@ -200,7 +219,7 @@ impl Planner for Deciding<'_> {
             // These change only Swarm services, for which the managers are enough.
             _ => Vec::new(),
         };
-        for service in chosen {
+        for service in &chosen {
             match one(&context, observed, decision, service).await {
                 Ok(()) => {}
                 Err(StepError::Interrupted) => {
@@ -215,7 +234,7 @@ impl Planner for Deciding<'_> {
         }
         // The previous version may have had other routes. An interrupted run may have restored it.
         if decision == Decision::RollBack
-            && (any_has_ingress_route(observed, chosen) || plan::ingress::is_outdated(&session.observe().await?))
+            && (any_has_ingress_route(observed, &chosen) || plan::ingress::is_outdated(&session.observe().await?))
             && let Err(error) = ingress::settle(&context).await
         {
             let subject = "the ingress".to_owned();
@@ -229,26 +248,6 @@ impl Planner for Deciding<'_> {
             previous_version::remove_unused(manager, &project.name, None).await?;
         }
         Ok(chosen.len())
-    }
-
-    fn reports_addresses(&self) -> bool {
-        self.decision == Decision::RollBack
-    }
-
-    fn report(
-        &self,
-        session: &Session,
-        observed: &Observation,
-        chosen: &Vec<String>,
-        _: usize,
-    ) -> Result<(), DeployError> {
-        for service in chosen.iter().filter(|_| self.decision == Decision::RollBack) {
-            session.note(format!(
-                "`{service}`: {}",
-                previous_containers::restored_replicas(observed, service)
-            ));
-        }
-        Ok(())
     }
 }
 

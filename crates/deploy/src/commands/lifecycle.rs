@@ -8,6 +8,7 @@ mod targets;
 mod wait;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 pub use remove::{RemoveOptions, removable, remove};
@@ -20,11 +21,13 @@ use crate::commands::selection::Selection;
 use crate::error::{DeployError, StepError};
 use crate::event::ServiceProgress;
 use crate::operator::Operator;
-use crate::pipeline::{self, Command, Planned, Planner};
+use crate::pipeline::planner::{Description, Observes, Planner, Planning};
+use crate::pipeline::{self, Command, Planned};
 use crate::session::Session;
 use crate::steps::dependencies;
 use futures_util::future::BoxFuture;
-use hoist_compose::model::{Dependency, DependencyCondition};
+use hoist_compose::Project;
+use hoist_compose::model::{Dependency, DependencyCondition, GroupProvider};
 use hoist_engine::Observation;
 use hoist_plan::{Action, Plan};
 
@@ -120,8 +123,7 @@ impl<'a> Change<'a> {
             if !dry_run {
                 return Command::new(project, operator, None, &words).change(&planner).await;
             }
-            let Planned { plan, sequence, .. } =
-                pipeline::dry_run(project, operator, &planner, &mut Plan::default()).await?;
+            let Planned { plan, sequence, .. } = pipeline::dry_run::<Chosen>(project, operator, &planner).await?;
             for step in &plan.steps {
                 if let Action::RemoveService { service, .. } = &step.action {
                     sequence.0.context.report_progress(service, ServiceProgress::Removed);
@@ -131,7 +133,7 @@ impl<'a> Change<'a> {
         })
     }
 
-    async fn apply(self, (targets, chosen): &(Targets, BTreeSet<String>)) -> Result<(), DeployError> {
+    async fn apply(self, (targets, chosen): &Chosen) -> Result<(), DeployError> {
         match self {
             Change::Start => targets.start(chosen).await,
             Change::Stop(options) => targets.stop(chosen, options.timeout).await,
@@ -142,30 +144,38 @@ impl<'a> Change<'a> {
     }
 }
 
+/// All replicas, and the services or containers among them that change.
+type Chosen = (Targets, BTreeSet<String>);
+
 struct Lifecycle<'a>(Change<'a>, &'a Selection);
 
 impl Planner for Lifecycle<'_> {
-    type Sequence = (Targets, BTreeSet<String>);
-
-    fn deploys(&self) -> bool {
-        false
+    fn describe(&self, project: &Project) -> Result<Description<'_>, DeployError> {
+        let has_rules = project
+            .hosts
+            .values()
+            .any(|group| matches!(group.provider, GroupProvider::Openstack(_)));
+        Ok(Description {
+            observes: match self.0 {
+                Change::Remove(..) if has_rules => Observes::Existing,
+                Change::Start | Change::Restart(_) | Change::Remove(..) => Observes::Cluster,
+                Change::Stop(_) | Change::Pause(_) => Observes::Nothing,
+            },
+            changes_definitions: matches!(self.0, Change::Remove(..)),
+            ..Description::ON_EXISTING
+        })
     }
 
-    fn changes_definitions(&self) -> bool {
-        matches!(self.0, Change::Remove(..))
+    fn plan<'a>(&'a self, session: &'a Arc<Session>, observed: &'a Observation) -> Planning<'a> {
+        Box::pin(async move {
+            let planned = self.planned(session, observed).await?;
+            Ok(planned.run_by(move |_, own| async move { Box::pin(self.0.apply(&own)).await.map(|()| own.1.len()) }))
+        })
     }
+}
 
-    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
-        match self.0 {
-            Change::Remove(..) if session.providers.iter().any(|own| own.filter_ports()) => {
-                session.observe_existing().await
-            }
-            Change::Start | Change::Restart(_) | Change::Remove(..) => session.observe_cluster().await,
-            Change::Stop(_) | Change::Pause(_) => Ok(Observation::default()),
-        }
-    }
-
-    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Self::Sequence>, DeployError> {
+impl Lifecycle<'_> {
+    async fn planned(&self, session: &Session, observed: &Observation) -> Result<Planned<Chosen>, DeployError> {
         let (Lifecycle(change, selection), operator) = (self, &session.operator);
         selection.check_hosts(&session.pool)?;
         let targets = Box::pin(Targets::list(selection, operator, &session.pool, session.is_dry_run)).await?;
@@ -199,10 +209,6 @@ impl Planner for Lifecycle<'_> {
                 .collect();
         }
         Ok(planned)
-    }
-
-    async fn carry_out(&self, _: &Session, _: &Observation, own: &Self::Sequence) -> Result<usize, DeployError> {
-        Box::pin(self.0.apply(own)).await.map(|()| own.1.len())
     }
 }
 

@@ -1,7 +1,6 @@
 //! Runs `hosts up`, `rm`, `down`, `drain`, `activate` and `label`.
 //!
-//! Checks whether the hosts may be removed, and warns if the Compose file would bring them back.
-//! `drain_host` drains single hosts and `decommission` decommissions them.
+//! These plan their steps, and `hosts/` runs them.
 
 mod drain;
 mod rm;
@@ -12,28 +11,27 @@ use std::time::Instant;
 
 pub use self::drain::{drain, planned_drain};
 #[doc(hidden)]
-pub use self::rm::Removing;
+pub use self::rm::planned_removal;
 pub use self::rm::remove;
-use crate::error::{DeployError, HostFailure};
-use crate::event::{Event, HostProgress};
-use crate::hosts::drain_host;
-use crate::hosts::handover::Handover;
+use crate::error::DeployError;
+use crate::event::Event;
 use crate::hosts::make_ready::HostOptions;
+pub use crate::hosts::on_request::{ended, interrupted};
+use crate::hosts::remove_hosts;
 #[doc(hidden)]
 pub use crate::hosts::remove_hosts::planned as planned_down;
-use crate::hosts::{remove_hosts, serving};
 use crate::operator::Operator;
-use crate::pipeline::{Command, Hosts, Locking, Planned, Planner};
-use crate::pool::{PoolSurvey, survey};
+use crate::pipeline::planner::{Description, HostUse, Planner, Planning};
+use crate::pipeline::{self, Command, Locking, Planned};
 use crate::session::Session;
 use futures_util::future::BoxFuture;
 use hoist_compose::Project;
 use hoist_engine::Observation;
+use hoist_engine::labels;
 use hoist_engine::nodes::NodeChange;
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::{Engine, labels};
 use hoist_hosts::Host;
-use hoist_plan::Plan;
+use hoist_plan::{Action, Plan, Step};
 
 /// Makes the pool match the Compose file, without changing services.
 ///
@@ -45,32 +43,38 @@ pub fn up<'a>(
     operator: &'a Operator,
     options: HostOptions,
 ) -> BoxFuture<'a, Result<(), DeployError>> {
-    Box::pin(async move {
-        needs_groups(project)?;
-        let project = &Arc::new(project.clone());
-        Command::new(project, operator, Some("hosts up"), "")
-            .change(&options)
-            .await
-    })
+    Box::pin(async move { change("hosts up", project, operator, &options).await })
+}
+
+/// Plans [`up`] without changing anything.
+#[doc(hidden)]
+pub async fn planned_up(project: &Project, operator: &Operator, options: &HostOptions) -> Result<Plan, DeployError> {
+    Ok(pipeline::dry_run::<()>(project, operator, options).await?.plan)
+}
+
+async fn change(
+    name: &'static str,
+    project: &Project,
+    operator: &Operator,
+    planner: &dyn Planner,
+) -> Result<(), DeployError> {
+    Command::new(&Arc::new(project.clone()), operator, Some(name), "")
+        .change(planner)
+        .await
 }
 
 impl Planner for HostOptions {
-    type Sequence = ();
-
-    fn deploys(&self) -> bool {
-        false
+    fn describe(&self, project: &Project) -> Result<Description<'_>, DeployError> {
+        needs_groups(project)?;
+        Ok(Description {
+            locking: Locking::Pool,
+            hosts: HostUse::AsInFile(self.clone()),
+            ..Description::ON_EXISTING
+        })
     }
 
-    fn hosts(&self, _: &Project) -> Hosts {
-        Hosts::AsInFile(self.clone())
-    }
-
-    fn locking(&self) -> Locking {
-        Locking::Never
-    }
-
-    async fn plan(&self, _: &Session, _: &Observation) -> Result<Planned<()>, DeployError> {
-        Ok(Planned::new(Plan::default(), ()))
+    fn plan<'a>(&'a self, _: &'a Arc<Session>, _: &'a Observation) -> Planning<'a> {
+        Box::pin(async { Ok(Planned::new(Plan::default(), ()).into()) })
     }
 }
 
@@ -99,27 +103,7 @@ pub fn activate<'a>(
     operator: &'a Operator,
     names: &'a [String],
 ) -> BoxFuture<'a, Result<(), DeployError>> {
-    Box::pin(async move {
-        let started = Instant::now();
-        let (survey, manager, nodes) = members(project, operator, names).await?;
-        let mut changed = 0;
-        for (host, node) in &nodes {
-            let ended = drain_host::until_writers_end(&manager, node, operator).await;
-            ended.map_err(|error| DeployError::of_host(host, error, nodes.len()))?;
-            changed += usize::from(drain_host::activate(&manager, &node.id).await?);
-        }
-        for (host, node) in &nodes {
-            serving::wait(host, &node.id, &manager, operator).await?;
-            operator.report_host(host, HostProgress::Activated);
-        }
-        changed = changed.max(
-            Handover::of(operator, &survey.providers, &survey.as_it_is())
-                .settle()
-                .await?,
-        );
-        finished("hosts activate", project, operator, changed, started);
-        Ok(())
-    })
+    Box::pin(async move { change("hosts activate", project, operator, &NodeRequest::Activate(names)).await })
 }
 
 /// Labels to set and to remove on a host's node.
@@ -141,36 +125,74 @@ pub fn label<'a>(
     name: &'a str,
     wanted: &'a LabelChange,
 ) -> BoxFuture<'a, Result<(), DeployError>> {
-    Box::pin(async move {
-        let started = Instant::now();
-        let (_survey, manager, nodes) = members(project, operator, std::slice::from_ref(&name.to_owned())).await?;
-        let mut changed = 0;
-        for (host, node) in &nodes {
-            for key in wanted.set.keys().chain(&wanted.remove) {
-                if let Some(reason) = not_free(project, node, key) {
-                    return Err(DeployError::LabelReserved {
-                        host: host.clone(),
-                        key: key.clone(),
-                        reason,
-                    });
-                }
+    Box::pin(async move { change("hosts label", project, operator, &NodeRequest::Label(name, wanted)).await })
+}
+
+/// The planner of [`activate`] and [`label`].
+#[doc(hidden)]
+pub enum NodeRequest<'a> {
+    Activate(&'a [String]),
+    Label(&'a str, &'a LabelChange),
+}
+
+impl NodeRequest<'_> {
+    pub async fn planned(&self, project: &Project, operator: &Operator) -> Result<Plan, DeployError> {
+        Ok(pipeline::dry_run::<()>(project, operator, self).await?.plan)
+    }
+
+    fn steps(&self, session: &Session) -> Result<Vec<Step>, DeployError> {
+        let (name, wanted) = match *self {
+            NodeRequest::Label(name, wanted) => (name.to_owned(), wanted),
+            NodeRequest::Activate(names) => {
+                let hosts = nodes_of(session, names)?
+                    .into_iter()
+                    .map(|node| node.host_name().to_owned());
+                let why = "takes replicas again, and starts those of global services";
+                return Ok(hosts
+                    .map(|host| Step::new(Action::ActivateHost { host }, why))
+                    .collect());
             }
-            let change = NodeChange {
-                set_labels: wanted.set.clone(),
-                remove_labels: wanted.remove.clone(),
-                ..NodeChange::default()
-            };
-            let differs = manager.change_node(&node.id, &change).await?;
-            changed += usize::from(differs);
-            let progress = match differs {
-                true => HostProgress::Labelled,
-                false => HostProgress::UpToDate,
-            };
-            operator.report_host(host, progress);
+        };
+        let node = nodes_of(session, std::slice::from_ref(&name))?[0];
+        // Values may be secret.
+        let keys = Vec::from_iter(wanted.set.keys().chain(&wanted.remove).cloned());
+        for key in keys.clone() {
+            if let Some(reason) = not_free(&session.project, node, &key) {
+                return Err(DeployError::LabelReserved {
+                    host: name,
+                    key,
+                    reason,
+                });
+            }
         }
-        finished("hosts label", project, operator, changed, started);
-        Ok(())
-    })
+        let change = NodeChange {
+            set_labels: wanted.set.clone(),
+            remove_labels: wanted.remove.clone(),
+            ..NodeChange::default()
+        };
+        let why = format!("changes its labels: {}", keys.join(", "));
+        Ok(vec![Step::new(Action::LabelHost { host: name, change }, why)])
+    }
+}
+
+impl Planner for NodeRequest<'_> {
+    fn describe(&self, project: &Project) -> Result<Description<'_>, DeployError> {
+        needs_groups(project).map(|()| Description::on_hosts(&[]))
+    }
+
+    fn plan<'a>(&'a self, session: &'a Arc<Session>, _: &'a Observation) -> Planning<'a> {
+        Box::pin(async move {
+            let steps = self.steps(session)?;
+            Ok(Planned::new(
+                Plan {
+                    steps,
+                    ..Plan::default()
+                },
+                (),
+            )
+            .into())
+        })
+    }
 }
 
 fn not_free(project: &Project, node: &ObservedNode, key: &str) -> Option<String> {
@@ -186,38 +208,23 @@ fn not_free(project: &Project, node: &ObservedNode, key: &str) -> Option<String>
     })
 }
 
-/// Returns the named hosts with their nodes, and a manager.
-async fn members(
-    project: &Project,
-    operator: &Operator,
-    names: &[String],
-) -> Result<(PoolSurvey, Engine, Vec<(String, ObservedNode)>), DeployError> {
-    needs_groups(project)?;
-    let survey = survey(project, operator).await?;
-    let (manager, nodes) = nodes_of(project, &survey, names)?;
-    Ok((survey, manager, nodes))
-}
-
-fn nodes_of(
-    project: &Project,
-    survey: &PoolSurvey,
-    names: &[String],
-) -> Result<(Engine, Vec<(String, ObservedNode)>), DeployError> {
+/// Returns the nodes of the named hosts, in the order of the pool.
+fn nodes_of<'a>(session: &'a Session, names: &[String]) -> Result<Vec<&'a ObservedNode>, DeployError> {
+    let (project, survey) = (
+        &*session.project,
+        session.survey.as_ref().expect("the project has hosts"),
+    );
     let named = named(project, &survey.existing, names)?;
-    let Some(manager) = survey.engines.manager.clone() else {
+    if survey.engines.manager.is_none() {
         return Err(survey.not_ready(project));
-    };
-    let mut nodes = Vec::new();
-    for host in named {
-        let Some(node) = ObservedNode::of_host(&survey.nodes, &host.name) else {
-            return Err(DeployError::NotReady {
-                pool: project.pool.name.clone(),
-                reasons: vec![(host.name.clone(), "not in the cluster".to_owned())],
-            });
-        };
-        nodes.push((host.name.clone(), node.clone()));
     }
-    Ok((manager, nodes))
+    let node = |host: &Host| {
+        ObservedNode::of_host(&survey.nodes, &host.name).ok_or_else(|| DeployError::NotReady {
+            pool: project.pool.name.clone(),
+            reasons: vec![(host.name.clone(), "not in the cluster".to_owned())],
+        })
+    };
+    named.into_iter().map(node).collect()
 }
 
 pub fn named<'a>(project: &Project, all: &'a [Host], names: &[String]) -> Result<Vec<&'a Host>, DeployError> {
@@ -239,23 +246,6 @@ pub fn needs_groups(project: &Project) -> Result<(), DeployError> {
         });
     }
     Ok(())
-}
-
-pub fn ended(failed: Vec<HostFailure>, total: usize) -> Result<(), DeployError> {
-    if failed.is_empty() {
-        return Ok(());
-    }
-    Err(DeployError::Hosts {
-        failed,
-        total,
-        then: None,
-    })
-}
-
-pub fn interrupted() -> DeployError {
-    DeployError::Interrupted {
-        unfinished: vec!["the hosts".into()],
-    }
 }
 
 pub fn finished(command: &'static str, project: &Project, operator: &Operator, changes: usize, started: Instant) {

@@ -38,6 +38,7 @@ pub mod ps;
 pub mod read_state;
 pub mod rebalance;
 pub mod recover;
+mod released;
 pub mod restore;
 pub mod rolling_upgrade;
 pub mod run;

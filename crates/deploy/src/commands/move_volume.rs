@@ -21,10 +21,12 @@ use std::sync::Arc;
 use crate::data::paths;
 use crate::error::{DeployError, StepError};
 use crate::event::{Event, ResourceKind, ResourceProgress, ServiceProgress};
+use crate::lock::held::Held;
 use crate::step_context::StepContext;
 
 use crate::operator::Operator;
-use crate::pipeline::{self, Command, Planned, Planner};
+use crate::pipeline::planner::{Description, Planner, Planning};
+use crate::pipeline::{self, Command, Planned};
 use crate::session::Session;
 use crate::steps::container_files;
 use crate::steps::{hooks, remove_resource};
@@ -77,11 +79,9 @@ pub fn planned<'a>(
 ) -> BoxFuture<'a, Result<VolumeMove, DeployError>> {
     Box::pin(async move {
         check(project)?;
-        Ok(
-            pipeline::dry_run(project, operator, &Moving { volume, to }, &mut Plan::default())
-                .await?
-                .sequence,
-        )
+        Ok(pipeline::dry_run(project, operator, &Moving { volume, to })
+            .await?
+            .sequence)
     })
 }
 
@@ -100,77 +100,67 @@ struct Moving<'a> {
 }
 
 impl Planner for Moving<'_> {
-    type Sequence = VolumeMove;
-
-    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
-        let mut observed = session.observe().await?;
-        if !session.is_dry_run && crate::data::backups::await_run(&session.step_context(), &observed).await? {
-            observed = session.observe().await?;
-        }
-        // The new host may have data of its own at a path.
-        let ties = Ties::current(&session.project, &observed);
-        paths::examine(ties.all_sources(), &session.pool.engines, &mut observed).await?;
-        Ok(observed)
+    fn describe(&self, _: &Project) -> Result<Description<'_>, DeployError> {
+        Ok(Description {
+            reports_addresses: false,
+            ..Description::DEPLOYING
+        })
     }
 
-    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<VolumeMove>, DeployError> {
-        if let Some(name) = attaching::volume(&session.project, self.volume) {
-            return Box::pin(attaching::plan(session, observed, name, self.to)).await;
-        }
-        let context = session.step_context();
-        let marks = context.manager()?.configs(&[labels::MOVED_VOLUME]).await?;
-        let moving = volume_move::volume_move(&session.project, observed, &marks, self.volume, self.to);
-        let mut planned = Planned::new(Plan::default(), moving.map_err(DeployError::VolumeMove)?);
-        let moving = &planned.sequence;
-        checks::check_jobs(&session.project, observed, moving)?;
-        checks::check_hosts(&context, moving).await?;
-        let running = RunningMove {
-            session,
-            context: &context,
-            planned: moving,
-        };
-        if !running.is_done(observed) {
-            planned.services = moving.services.iter().cloned().collect();
-        }
-        if running.copies() {
-            let runs = |name: &&String| {
-                let mut all = observed.replicas.iter().chain(observed.replica_containers());
-                all.any(|found| found.service() == *name && found.is_running())
-            };
-            let stops = |name| format!("service `{name}` stops while its data is copied");
-            planned.outages = moving.services.iter().filter(runs).map(stops).collect();
-        }
-        Ok(planned)
-    }
-
-    async fn carry_out(
-        &self,
-        session: &Session,
-        observed: &Observation,
-        planned: &VolumeMove,
-    ) -> Result<usize, DeployError> {
-        if attaching::volume(&session.project, self.volume).is_some() {
-            return Box::pin(attaching::move_containers(session, observed, planned)).await;
-        }
-        Box::pin(change(session, observed, planned)).await
-    }
-
-    fn reports_addresses(&self) -> bool {
-        false
+    fn plan<'a>(&'a self, session: &'a Arc<Session>, observed: &'a Observation) -> Planning<'a> {
+        Box::pin(async move {
+            let mut own = observed.clone();
+            if !session.is_dry_run && crate::data::backups::await_run(&session.step_context(), observed).await? {
+                own = session.observe().await?;
+            }
+            // The new host may have data of its own at a path.
+            let ties = Ties::current(&session.project, &own);
+            paths::examine(ties.all_sources(), &session.pool.engines, &mut own).await?;
+            let observed = &own;
+            if let Some(name) = attaching::volume(&session.project, self.volume) {
+                let planned = Box::pin(attaching::plan(session, observed, name, self.to)).await?;
+                return Ok(planned.run_by(move |held, moving| attaching::move_containers(held, session, own, moving)));
+            }
+            let context = session.step_context();
+            let marks = context.manager()?.configs(&[labels::MOVED_VOLUME]).await?;
+            let moving = volume_move::volume_move(&session.project, observed, &marks, self.volume, self.to);
+            let mut planned = Planned::new(Plan::default(), moving.map_err(DeployError::VolumeMove)?);
+            let moving = &planned.sequence;
+            checks::check_jobs(&session.project, observed, moving)?;
+            checks::check_hosts(&context, moving).await?;
+            if !is_done(moving, observed) {
+                planned.services = moving.services.iter().cloned().collect();
+            }
+            if copies(moving) {
+                let runs = |name: &&String| {
+                    let mut all = observed.replicas.iter().chain(observed.replica_containers());
+                    all.any(|found| found.service() == *name && found.is_running())
+                };
+                let stops = |name| format!("service `{name}` stops while its data is copied");
+                planned.outages = moving.services.iter().filter(runs).map(stops).collect();
+            }
+            Ok(planned.run_by(move |held, moving| async move { Box::pin(change(held, session, &own, &moving)).await }))
+        })
     }
 }
 
-async fn change(session: &Session, observed: &Observation, planned: &VolumeMove) -> Result<usize, DeployError> {
+async fn change(
+    held: &Held,
+    session: &Session,
+    observed: &Observation,
+    planned: &VolumeMove,
+) -> Result<usize, DeployError> {
     let context = session.step_context();
     for mark in &planned.stale_marks {
         unless_missing(context.manager()?.remove_config(mark).await)?;
     }
     let running = RunningMove {
+        held,
         session,
         context: &context,
         planned,
     };
-    if running.is_done(observed) {
+    if is_done(planned, observed) {
         return Ok(0);
     }
     let from = planned
@@ -212,48 +202,44 @@ fn mark(volume: &str) -> String {
     format!("hoist-moved-{}", &digest::of(&volume)[..16])
 }
 
+/// Returns whether the data and all services are on the new host, and none is stopped for the move.
+fn is_done(planned: &VolumeMove, observed: &Observation) -> bool {
+    let services = services(planned, observed).all(|service| {
+        let pinned = service.labels.get(labels::PINNED_TO) == Some(&planned.to);
+        has_ended(service, observed) || (pinned && !service.labels.contains_key(labels::REPLICAS_MOVING))
+    });
+    let own = |name: Option<&String>| name.is_some_and(|name| planned.services.contains(name));
+    let mut containers = observed
+        .replica_containers()
+        .filter(|found| own(found.labels.get(labels::SERVICE)));
+    planned.is_complete() && services && containers.all(|found| found.host == planned.to && found.state == "running")
+}
+
+fn copies(planned: &VolumeMove) -> bool {
+    (planned.volumes.iter()).any(|one| matches!(one.stage, Stage::Copy { .. }))
+}
+
+fn services<'a>(
+    planned: &'a VolumeMove,
+    observed: &'a Observation,
+) -> impl DoubleEndedIterator<Item = &'a ObservedService> {
+    planned.services.iter().filter_map(|name| observed.service(name))
+}
+
 /// A volume move in progress.
 struct RunningMove<'a> {
+    held: &'a Held,
     session: &'a Session,
     context: &'a StepContext,
     planned: &'a VolumeMove,
 }
 
 impl RunningMove<'_> {
-    fn is_done(&self, observed: &Observation) -> bool {
-        self.planned.is_complete() && self.runs_on_target(observed)
-    }
-
-    fn copies(&self) -> bool {
-        (self.planned.volumes.iter()).any(|one| matches!(one.stage, Stage::Copy { .. }))
-    }
-
-    /// Returns whether all services already run on the new host and none is stopped for the move.
-    fn runs_on_target(&self, observed: &Observation) -> bool {
-        let services = self.services(observed).all(|service| {
-            let pinned = service.labels.get(labels::PINNED_TO) == Some(&self.planned.to);
-            has_ended(service, observed) || (pinned && !service.labels.contains_key(labels::REPLICAS_MOVING))
-        });
-        let own = |name: Option<&String>| name.is_some_and(|name| self.planned.services.contains(name));
-        let mut containers = observed
-            .replica_containers()
-            .filter(|found| own(found.labels.get(labels::SERVICE)));
-        services && containers.all(|found| found.host == self.planned.to && found.state == "running")
-    }
-
-    fn services<'b>(&'b self, observed: &'b Observation) -> impl DoubleEndedIterator<Item = &'b ObservedService> {
-        let names = self.planned.services.iter();
-        names.filter_map(|name| {
-            let mut services = observed.services.iter();
-            services.find(|service| service.labels.get(labels::SERVICE) == Some(name))
-        })
-    }
-
     /// Stops the services and copies all volumes that are not copied yet.
     async fn stop_and_copy(&self, observed: &Observation) -> Result<(), DeployError> {
-        if self.copies() {
+        if copies(self.planned) {
             // A credential helper may take long, so ask it while the services still run.
-            for service in self.services(observed) {
+            for service in services(self.planned, observed) {
                 let _asked_only_once = self.context.credentials.for_service(&service.spec).await;
             }
             self.stop(observed).await?;
@@ -281,7 +267,7 @@ impl RunningMove<'_> {
     /// Stops the services that mount the volumes, dependents first.
     async fn stop(&self, observed: &Observation) -> Result<(), DeployError> {
         let manager = self.context.manager()?;
-        for service in self.services(observed).rev() {
+        for service in services(self.planned, observed).rev() {
             let name = service.labels.get(labels::SERVICE).unwrap_or(&service.name);
             let (id, limit) = (Some(service.id.as_str()), self.context.timeout);
             let until_ended = || Box::pin(old_replicas::until_ended(self.context, name, id, &service.spec, limit));

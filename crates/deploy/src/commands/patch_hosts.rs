@@ -19,6 +19,7 @@ use crate::event::{Event, HostProgress};
 use crate::hosts::connect::{HostChangeContext, REJOIN_TIMEOUT};
 use crate::hosts::patch_host::HostPatch;
 use crate::hosts::{engine_warnings, patch_host, update_hosts};
+use crate::lock::held::Held;
 use crate::lock::{self, Lock};
 use crate::operator::Operator;
 use crate::pool::settings::settings;
@@ -147,9 +148,9 @@ pub fn patch<'a>(
             projects.insert(project.name.clone());
             lock::while_holding_all(&projects, operator, &words, &first, async |locks, operator| {
                 lock::while_holding_pool(operator, async |lock, operator| {
-                    lock.take(&first).await?;
+                    let (held, _) = lock.take_for(project, &first).await?;
                     let locks: Vec<&Lock> = locks.values().chain([lock]).collect();
-                    patch_with_locks(project, operator, &locks, &hosts, request).await
+                    patch_with_locks(held, project, operator, &locks, &hosts, request).await
                 })
                 .await
             })
@@ -212,6 +213,7 @@ async fn switch_engines(locks: &[&Lock], pool: &Pool) -> Result<(), DeployError>
 
 /// Returns the pool, and the record of reboots without those of this command.
 async fn patch_with_locks(
+    held: &Held,
     project: &Project,
     operator: &Operator,
     locks: &[&Lock],
@@ -237,7 +239,7 @@ async fn patch_with_locks(
 
     let work = HostChangeContext::new(project, operator, &survey);
     let running = running_containers(&pool, &due).await;
-    let updated = update_hosts::update_with_patches(&work, due.clone(), &patches, &mut pool).await;
+    let updated = update_hosts::update(held, &work, due.clone(), &patches, &mut pool).await;
     if pool.engines.manager.is_some() {
         // A reboot ends the tunnels through which the locks were taken.
         switch_engines(locks, &pool).await?;

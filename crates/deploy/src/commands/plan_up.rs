@@ -1,13 +1,15 @@
 //! Runs `plan` and `up --dry-run`.
 
+use std::sync::Arc;
+
 use super::up::FromFile;
 use crate::error::DeployError;
 use crate::operator::Operator;
-use crate::pipeline;
+use crate::pipeline::{Command, Run};
 use crate::state::first_reads;
 use futures_util::future::BoxFuture;
 use hoist_compose::Project;
-use hoist_plan::{Intent, Plan};
+use hoist_plan::{Intent, Plan, Step};
 
 /// Plans `up` without changing anything. Treats missing hosts as if they were created already.
 ///
@@ -24,7 +26,7 @@ pub async fn plan(
     show_hosts: impl Fn(&Plan),
 ) -> Result<Plan, DeployError> {
     let mut repairs = Plan::default();
-    let planned = dry_run(project, operator, intent, &mut repairs).await;
+    let planned = dry_run(project, operator, intent, &mut repairs.steps).await;
     if !repairs.is_empty() {
         show_hosts(&repairs);
     }
@@ -35,7 +37,7 @@ fn dry_run<'a>(
     project: &'a Project,
     operator: &'a Operator,
     intent: &'a Intent,
-    repairs: &'a mut Plan,
+    repairs: &'a mut Vec<Step>,
 ) -> BoxFuture<'a, Result<Plan, DeployError>> {
     Box::pin(async move {
         let planner = FromFile {
@@ -43,7 +45,16 @@ fn dry_run<'a>(
             contents: None,
             words: "",
         };
-        let work = async |operator: &Operator| pipeline::dry_run(project, operator, &planner, repairs).await;
-        Ok(first_reads::reading_ahead("plan", project, operator, work).await?.plan)
+        let work = async |operator: &Operator| {
+            let mut run = Run::new(
+                Command::new(&Arc::new(project.clone()), operator, None, ""),
+                &planner,
+                None,
+            )?;
+            let outcome = run.finish().await;
+            *repairs = run.so_far.repairs;
+            Ok(outcome?.planned.plan)
+        };
+        first_reads::reading_ahead("plan", project, operator, work).await
     })
 }

@@ -10,10 +10,10 @@ use futures_util::future::LocalBoxFuture;
 use super::up::FromFile;
 use crate::error::DeployError;
 use crate::operator::Operator;
-use crate::pipeline::{self, Command, Hosts, Planned, Planner};
+use crate::pipeline::planner::{Description, Planner, Planning};
+use crate::pipeline::{self, Command, Locking};
 use crate::pool::{self, Pool};
 use crate::session::{Session, until_hosts_answer};
-use crate::state::contents::Contents;
 use crate::state::revisions::{self, Revisions};
 use crate::steps::images::promotion::{self, PromotedImage, Promotion};
 use hoist_compose::Project;
@@ -225,7 +225,7 @@ impl Promote {
         operator: &'a Operator,
     ) -> LocalBoxFuture<'a, Result<Plan, DeployError>> {
         Box::pin(async move {
-            let mut plan = pipeline::dry_run(to, operator, self, &mut Plan::default()).await?.plan;
+            let mut plan = pipeline::dry_run::<()>(to, operator, self).await?.plan;
             let builds = self.other_builds.iter().map(|(message, _)| message);
             plan.notes
                 .extend(self.notes.iter().chain(builds).cloned().map(Note::of));
@@ -273,29 +273,15 @@ fn image_of(services: &Services, name: &str) -> Option<ImageName> {
 }
 
 impl Planner for Promote {
-    type Sequence = ();
-
-    fn hosts(&self, project: &Project) -> Hosts {
-        self.up().hosts(project)
+    fn describe(&self, project: &Project) -> Result<Description<'_>, DeployError> {
+        Ok(Description {
+            locking: Locking::First,
+            promotion: Some(&self.images),
+            ..self.up().description(project)?
+        })
     }
 
-    fn intent(&self) -> Option<&Intent> {
-        Some(&self.intent)
-    }
-
-    fn promotion(&self) -> Option<&Promotion> {
-        Some(&self.images)
-    }
-
-    fn contents(&self, project: &Project) -> Result<Contents, DeployError> {
-        self.up().contents(project)
-    }
-
-    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<()>, DeployError> {
-        self.up().plan(session, observed).await
-    }
-
-    fn report(&self, session: &Session, observed: &Observation, (): &(), changes: usize) -> Result<(), DeployError> {
-        self.up().report(session, observed, &(), changes)
+    fn plan<'a>(&'a self, session: &'a Arc<Session>, observed: &'a Observation) -> Planning<'a> {
+        Box::pin(std::future::ready(self.up().change(session, observed)))
     }
 }

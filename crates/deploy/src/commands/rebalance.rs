@@ -18,10 +18,12 @@ use crate::data::paths;
 use crate::error::{DeployError, StepError};
 use crate::event::ServiceProgress;
 use crate::hosts::drain_host;
+use crate::lock::held::Held;
 use crate::step_context::StepContext;
 
 use crate::operator::Operator;
-use crate::pipeline::{self, Command, Planned, Planner};
+use crate::pipeline::planner::{Description, Planner, Planning};
+use crate::pipeline::{self, Command, Planned};
 use crate::session::Session;
 use crate::steps::images::from_hosts;
 use crate::wait::condition::{all_run_once, is_alive, none_stopping};
@@ -30,7 +32,7 @@ use hoist_engine::observation::{Cluster, ObservedNode, ObservedService, Observed
 use hoist_engine::transfer::transfer;
 use hoist_engine::{Engine, EngineError, Engines, Observation, Progress, labels};
 use hoist_plan::data;
-use hoist_plan::operations::rebalance::{self, ExcludedNode, MovableService, ReplicaMove, RunsAs};
+use hoist_plan::operations::rebalance::{self, ExcludedNode, ReplicaMove, RunsAs};
 use hoist_plan::resources::images;
 use hoist_plan::{Intent, Plan};
 
@@ -70,82 +72,88 @@ struct Spreading<'a> {
 }
 
 impl Planner for Spreading<'_> {
-    type Sequence = Rebalancing;
-
-    /// Where replicas run counts only after an interrupted move has been undone.
-    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
-        let mut observed = session.observe().await?;
-        if !session.is_dry_run && repair(&session.step_context(), &observed).await? {
-            observed = session.observe().await?;
-        }
-        paths::examine(
-            &data::of_project(&session.project),
-            &session.pool.engines,
-            &mut observed,
-        )
-        .await?;
-        Ok(observed)
+    fn describe(&self, _: &Project) -> Result<Description<'_>, DeployError> {
+        Ok(Description::DEPLOYING)
     }
 
-    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Rebalancing>, DeployError> {
-        let (running, moves) = plan_moves(
-            &session.project,
-            observed,
-            session.step_context().manager()?,
-            self.services,
-        )
-        .await?;
-        let in_swarm = running.into_iter().filter_map(|running| match running.runs_as {
+    fn plan<'a>(&'a self, session: &'a Arc<Session>, observed: &'a Observation) -> Planning<'a> {
+        Box::pin(async move {
+            let mut planned = Planned::new(Plan::default(), self.moves(session, observed.clone()).await?);
+            planned.services = planned.sequence.moves.iter().map(|one| one.service.clone()).collect();
+            let interrupted = observed
+                .services
+                .iter()
+                .filter(|found| rebalance::excludes_node(&found.spec));
+            (planned.services).extend(interrupted.filter_map(|found| found.labels.get(labels::SERVICE).cloned()));
+            Ok(planned.run_by(move |held, mut planned| async move {
+                // Where replicas run counts only after an interrupted move has been undone.
+                if repair(held, &session.step_context(), observed).await? {
+                    planned = self.moves(session, session.observe().await?).await?;
+                }
+                Box::pin(make_moves(held, session, observed, &planned)).await
+            }))
+        })
+    }
+}
+
+impl Spreading<'_> {
+    async fn moves(&self, session: &Session, mut observed: Observation) -> Result<Rebalancing, DeployError> {
+        let (project, engines) = (&*session.project, &session.pool.engines);
+        paths::examine(&data::of_project(project), engines, &mut observed).await?;
+        let (Some(cluster), Some(manager)) = (&observed.cluster, &engines.manager) else {
+            return Ok(Rebalancing::default());
+        };
+        let (all_services, all_tasks) = tokio::try_join!(manager.services(&[]), manager.tasks(&[]))?;
+        let all = rebalance::running(project, &observed, cluster, &[]);
+        let mut placer = rebalance::everything(cluster, &all_services, &all_tasks, &all);
+        let chosen = rebalance::running(project, &observed, cluster, self.services);
+        let moves = rebalance::moves(&mut placer, &chosen);
+        let in_swarm = chosen.into_iter().filter_map(|running| match running.runs_as {
             RunsAs::Service(id) => Some((running.service, id)),
             _ => None,
         });
-        let in_swarm = in_swarm.collect();
-        let mut planned = Planned::new(Plan::default(), Rebalancing { moves, in_swarm });
-        planned.services = planned.sequence.moves.iter().map(|one| one.service.clone()).collect();
-        let interrupted = observed
-            .services
-            .iter()
-            .filter(|found| rebalance::excludes_node(&found.spec));
-        (planned.services).extend(interrupted.filter_map(|found| found.labels.get(labels::SERVICE).cloned()));
-        Ok(planned)
+        Ok(Rebalancing {
+            moves,
+            in_swarm: in_swarm.collect(),
+        })
     }
+}
 
-    async fn carry_out(
-        &self,
-        session: &Session,
-        observed: &Observation,
-        planned: &Rebalancing,
-    ) -> Result<usize, DeployError> {
-        let (context, mut placed) = (session.step_context(), BTreeMap::new());
-        for one in &planned.moves {
-            let ReplicaMove {
-                service,
-                number,
-                from,
-                to,
-            } = one;
-            session.note(format!("`{service}.{number}` moves from {from} to {to}"));
-            let Some(id) = planned.in_swarm.get(service) else {
-                placed.insert((service.clone(), *number), to.clone());
-                continue;
-            };
-            let at = ClusterService {
-                id,
-                cluster: observed.cluster.as_ref(),
-                engines: &session.pool.engines,
-            };
-            let left = leave(&context, &at, one).await;
-            left.map_err(|error| error.of_service(service))?;
-        }
-        if !placed.is_empty() {
-            let moved = Intent::Move {
-                containers: placed,
-                volumes: BTreeMap::new(),
-            };
-            session.apply(&moved).await?;
-        }
-        Ok(planned.moves.len())
+async fn make_moves(
+    held: &Held,
+    session: &Session,
+    observed: &Observation,
+    planned: &Rebalancing,
+) -> Result<usize, DeployError> {
+    let (context, mut placed) = (session.step_context(), BTreeMap::new());
+    for one in &planned.moves {
+        let ReplicaMove {
+            service,
+            number,
+            from,
+            to,
+        } = one;
+        session.note(format!("`{service}.{number}` moves from {from} to {to}"));
+        let Some(id) = planned.in_swarm.get(service) else {
+            placed.insert((service.clone(), *number), to.clone());
+            continue;
+        };
+        let at = ClusterService {
+            id,
+            cluster: observed.cluster.as_ref(),
+            engines: &session.pool.engines,
+        };
+        let left = leave(&context, &at, one).await;
+        left.map_err(|error| error.of_service(service))?;
     }
+    if !placed.is_empty() {
+        let moved = Intent::Move {
+            containers: placed,
+            volumes: BTreeMap::new(),
+        };
+        session.change(held, &moved).await?;
+    }
+    Ok(planned.moves.len())
 }
 
 /// Plans [`rebalance()`] without changing anything.
@@ -160,7 +168,7 @@ pub fn planned<'a>(
 ) -> BoxFuture<'a, Result<Planned<Rebalancing>, DeployError>> {
     Box::pin(async move {
         check(project, services)?;
-        pipeline::dry_run(project, operator, &Spreading { services }, &mut Plan::default()).await
+        pipeline::dry_run(project, operator, &Spreading { services }).await
     })
 }
 
@@ -189,7 +197,7 @@ fn check(project: &Project, services: &[String]) -> Result<(), DeployError> {
 
 /// Restores services that an interrupted run left with a temporary constraint, and waits until all
 /// their replicas run. Returns whether there were any.
-async fn repair(context: &StepContext, observed: &Observation) -> Result<bool, DeployError> {
+async fn repair(_: &Held, context: &StepContext, observed: &Observation) -> Result<bool, DeployError> {
     let manager = context.manager()?;
     let excluding = |service: &&ObservedService| rebalance::excludes_node(&service.spec);
     let found: Vec<&ObservedService> = observed.services.iter().filter(excluding).collect();
@@ -208,23 +216,6 @@ async fn repair(context: &StepContext, observed: &Observation) -> Result<bool, D
 async fn restore_previous(manager: &Engine, service: &str) -> Result<(), EngineError> {
     let back = |found: &ObservedService| rebalance::without_exclusion(&found.spec);
     manager.modify_service(service, back).await.map(drop)
-}
-
-async fn plan_moves(
-    project: &Project,
-    observed: &Observation,
-    manager: &Engine,
-    services: &[String],
-) -> Result<(Vec<MovableService>, Vec<ReplicaMove>), DeployError> {
-    let Some(cluster) = &observed.cluster else {
-        return Ok(Default::default());
-    };
-    let (all_services, all_tasks) = tokio::try_join!(manager.services(&[]), manager.tasks(&[]))?;
-    let all = rebalance::running(project, observed, cluster, &[]);
-    let mut placer = rebalance::everything(cluster, &all_services, &all_tasks, &all);
-    let chosen = rebalance::running(project, observed, cluster, services);
-    let moves = rebalance::moves(&mut placer, &chosen);
-    Ok((chosen, moves))
 }
 
 /// A Swarm service and the cluster that it runs in.

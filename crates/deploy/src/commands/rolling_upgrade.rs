@@ -14,12 +14,13 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use super::up;
 use crate::error::{DeployError, StepError};
 use crate::event::Event;
+use crate::lock::held::Held;
 use crate::operator::Operator;
-use crate::pipeline::{self, Command, Planned, Planner};
+use crate::pipeline::planner::{Description, Planner, Planning};
+use crate::pipeline::{self, Command, Planned};
 use crate::polling::interruptible;
 use crate::pool::ports;
 use crate::session::Session;
-use crate::state::contents::Contents;
 use crate::steps::{ingress, scale_running};
 use crate::wait::routes;
 use hoist_compose::Project;
@@ -83,9 +84,7 @@ pub fn planned<'a>(
     operator: &'a Operator,
     request: &'a RollingUpgrade,
 ) -> BoxFuture<'a, Result<Planned<Rolling>, DeployError>> {
-    Box::pin(
-        async move { pipeline::dry_run(project, operator, &UpgradePlanner::new(request), &mut Plan::default()).await },
-    )
+    Box::pin(async move { pipeline::dry_run(project, operator, &UpgradePlanner::new(request)).await })
 }
 
 /// Returns the remaining steps of an upgrade, without changing anything.
@@ -135,91 +134,122 @@ impl<'a> UpgradePlanner<'a> {
 }
 
 impl Planner for UpgradePlanner<'_> {
-    type Sequence = Rolling;
-
-    fn intent(&self) -> Option<&Intent> {
-        Some(&self.new)
-    }
-
-    fn contents(&self, project: &Project) -> Result<Contents, DeployError> {
+    fn describe(&self, project: &Project) -> Result<Description<'_>, DeployError> {
         up::check_named(project, [&self.request.upgrade.new])?;
-        Contents::read(project)?.with_sources(project, true)
+        Ok(Description::of(&self.new))
     }
 
-    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Rolling>, DeployError> {
-        let (request, UpgradeRequest { old, new, batch, .. }) = (self.request, &self.request.upgrade);
-        let service = &session.project.services[new.as_str()];
-        let begun =
-            rolling::begin(&session.project, service, observed, &request.upgrade).map_err(DeployError::Upgrade)?;
-        let upgrade = Upgrade { session, request };
-        let steps = begun.steps(*batch);
-        if !steps.is_empty() {
-            // Check that all replicas fit on the hosts before anything changes.
-            let all = upgrade.replace(&begun.replacement, begun.last, Vec::new());
-            session.check(observed, session.plan(observed, &all)?).await?;
-        }
-        let mut plan = Plan::default();
-        if !begun.new_exists {
-            let first = upgrade.replace(&begun.replacement, 0, upgrade.missing_dependencies(observed));
-            plan = session.plan(observed, &first)?;
-        }
-        if request.cleanup && begun.new_exists && !begun.old_exists {
-            // An interrupted run has removed the old service, and may have left its routes.
-            plan.steps.extend(plan::ingress::repair(observed));
-        }
-        plan.notes.splice(0..0, begun.notes.iter().cloned().map(Note::of));
-        let (now, removes) = (begun.now, request.cleanup && begun.old_exists);
-        let mut planned = Planned::new(plan, begun);
-        if steps.iter().any(|step| step.new != now.new) {
-            planned.services.insert(new.clone());
-            planned.ports.insert(new.clone(), ports::of_file(service));
-        }
-        if removes || steps.iter().any(|step| step.old != now.old) {
-            planned.services.insert(old.clone());
-        }
-        if let Some(key) = planned.sequence.exclusive.as_ref().filter(|_| now.old > 0) {
-            let outage =
-                format!("service `{old}` stops before `{new}` starts: both write to `{key}`, which has no `x-shared`");
-            planned.outages.push(outage);
-        }
-        if removes {
-            planned.ports.insert(old.clone(), ports::Ports::new());
-        }
-        planned.covered.insert(new.clone());
-        planned.taken.insert(new.clone());
-        planned
-            .plan
-            .notes
-            .extend(continuity::dump_left_behind(&session.project, observed, old, new));
-        if continuity::lacks_dump(&session.project, observed, new) {
-            planned.covered.insert(BACKUP.to_owned());
-            planned.taken.insert(BACKUP.to_owned());
-        }
-        planned.revision = Some(self.words.clone());
-        Ok(planned)
-    }
-
-    async fn carry_out(
-        &self,
-        session: &Session,
-        observed: &Observation,
-        begun: &Rolling,
-    ) -> Result<usize, DeployError> {
-        let request = self.request;
-        let mut changes = Upgrade { session, request }.run(begun).await?;
-        if continuity::lacks_dump(&session.project, observed, &request.upgrade.new) {
-            let job = Intent::Apply(UpOptions {
-                services: vec![BACKUP.to_owned()],
-                ignore_orphans: true,
-                ..UpOptions::default()
-            });
-            changes += session.apply(&job).await?;
-        }
-        Ok(changes)
+    fn plan<'a>(&'a self, session: &'a Arc<Session>, observed: &'a Observation) -> Planning<'a> {
+        Box::pin(async move {
+            let (request, UpgradeRequest { old, new, batch, .. }) = (self.request, &self.request.upgrade);
+            let service = &session.project.services[new.as_str()];
+            let begun =
+                rolling::begin(&session.project, service, observed, &request.upgrade).map_err(DeployError::Upgrade)?;
+            let steps = begun.steps(*batch);
+            if !steps.is_empty() {
+                // Check that all replicas fit on the hosts before anything changes.
+                let all = replace(request, &begun.replacement, begun.last, Vec::new());
+                session.check(observed, session.plan(observed, &all)?).await?;
+            }
+            let mut plan = Plan::default();
+            if !begun.new_exists {
+                let first = replace(
+                    request,
+                    &begun.replacement,
+                    0,
+                    missing_dependencies(&session.project, new, observed),
+                );
+                plan = session.plan(observed, &first)?;
+            }
+            if request.cleanup && begun.new_exists && !begun.old_exists {
+                // An interrupted run has removed the old service, and may have left its routes.
+                plan.steps.extend(plan::ingress::repair(observed));
+            }
+            plan.notes.splice(0..0, begun.notes.iter().cloned().map(Note::of));
+            let (now, removes) = (begun.now, request.cleanup && begun.old_exists);
+            let mut planned = Planned::new(plan, begun);
+            if steps.iter().any(|step| step.new != now.new) {
+                planned.services.insert(new.clone());
+                planned.ports.insert(new.clone(), ports::of_file(service));
+            }
+            if removes || steps.iter().any(|step| step.old != now.old) {
+                planned.services.insert(old.clone());
+            }
+            if let Some(key) = planned.sequence.exclusive.as_ref().filter(|_| now.old > 0) {
+                let outage = format!(
+                    "service `{old}` stops before `{new}` starts: both write to `{key}`, which has no `x-shared`"
+                );
+                planned.outages.push(outage);
+            }
+            if removes {
+                planned.ports.insert(old.clone(), ports::Ports::new());
+            }
+            planned.covered.insert(new.clone());
+            planned.taken.insert(new.clone());
+            planned
+                .plan
+                .notes
+                .extend(continuity::dump_left_behind(&session.project, observed, old, new));
+            if continuity::lacks_dump(&session.project, observed, new) {
+                planned.covered.insert(BACKUP.to_owned());
+                planned.taken.insert(BACKUP.to_owned());
+            }
+            planned.revision = Some(self.words.clone());
+            Ok(planned.run_by(move |held, begun| async move {
+                let mut changes = Upgrade { held, session, request }.run(&begun).await?;
+                if continuity::lacks_dump(&session.project, observed, &request.upgrade.new) {
+                    let job = Intent::Apply(UpOptions {
+                        services: vec![BACKUP.to_owned()],
+                        ignore_orphans: true,
+                        ..UpOptions::default()
+                    });
+                    changes += session.change(held, &job).await?;
+                }
+                Ok(changes)
+            }))
+        })
     }
 }
 
+/// Returns the intent to run this many replicas of the new service, after these dependencies.
+fn replace(request: &RollingUpgrade, replacement: &Replacement, replicas: u64, dependencies: Vec<String>) -> Intent {
+    Intent::Replace {
+        replacement: replacement.clone(),
+        replicas,
+        dependencies,
+        pull: request.pull && replicas == 0,
+    }
+}
+
+/// Returns the dependencies of the new service that do not run. They are started with it, and
+/// running ones stay unchanged.
+fn missing_dependencies(project: &Project, new: &str, observed: &Observation) -> Vec<String> {
+    let runs = |name: &str| {
+        let named = |found: Option<&String>| found.is_some_and(|found| found == name);
+        let services = observed
+            .services
+            .iter()
+            .any(|found| named(found.labels.get(labels::SERVICE)));
+        services
+            || observed
+                .replica_containers()
+                .any(|found| named(found.labels.get(labels::SERVICE)))
+    };
+    let mut wanted = vec![new];
+    let mut next = 0;
+    while let Some(service) = wanted.get(next).and_then(|name| project.services.get(*name)) {
+        for dependency in order::dependencies(service) {
+            if !wanted.contains(&dependency) && !runs(dependency) {
+                wanted.push(dependency);
+            }
+        }
+        next += 1;
+    }
+    wanted[1..].iter().map(|name| (*name).to_owned()).collect()
+}
+
 struct Upgrade<'a> {
+    held: &'a Held,
     session: &'a Session,
     request: &'a RollingUpgrade,
 }
@@ -272,7 +302,7 @@ impl Upgrade<'_> {
     /// Scales the new service to this number of replicas and waits until they are up.
     async fn grow(&self, replacement: &Replacement, replicas: u64) -> Result<(), DeployError> {
         self.session
-            .apply(&self.replace(replacement, replicas, Vec::new()))
+            .change(self.held, &replace(self.request, replacement, replicas, Vec::new()))
             .await?;
         self.until_new_replicas_serve().await
     }
@@ -373,7 +403,7 @@ impl Upgrade<'_> {
                 scale: [(upgrade.old.clone(), first)].into(),
                 ..UpOptions::default()
             });
-            self.session.apply(&old).await?;
+            self.session.change(self.held, &old).await?;
         }
         self.scale_down(&upgrade.new, 0).await
     }
@@ -397,46 +427,6 @@ impl Upgrade<'_> {
                 .note(format!("`{old}` was removed: remove it from the file, too"));
         }
         Ok(usize::from(old_exists))
-    }
-
-    /// Returns the intent to run this many replicas of the new service, after these dependencies.
-    fn replace(&self, replacement: &Replacement, replicas: u64, dependencies: Vec<String>) -> Intent {
-        Intent::Replace {
-            replacement: replacement.clone(),
-            replicas,
-            dependencies,
-            pull: self.request.pull && replicas == 0,
-        }
-    }
-
-    /// Returns the dependencies of the new service that do not run. They are started with it, and
-    /// running ones stay unchanged.
-    fn missing_dependencies(&self, observed: &Observation) -> Vec<String> {
-        let runs = |name: &str| {
-            let named = |found: Option<&String>| found.is_some_and(|found| found == name);
-            let services = observed
-                .services
-                .iter()
-                .any(|found| named(found.labels.get(labels::SERVICE)));
-            services
-                || observed
-                    .replica_containers()
-                    .any(|found| named(found.labels.get(labels::SERVICE)))
-        };
-        let mut wanted = vec![self.request.upgrade.new.as_str()];
-        let mut next = 0;
-        while let Some(service) = wanted
-            .get(next)
-            .and_then(|name| self.session.project.services.get(*name))
-        {
-            for dependency in order::dependencies(service) {
-                if !wanted.contains(&dependency) && !runs(dependency) {
-                    wanted.push(dependency);
-                }
-            }
-            next += 1;
-        }
-        wanted[1..].iter().map(|name| (*name).to_owned()).collect()
     }
 
     fn on_failure(&self) -> OnBatchFailure {

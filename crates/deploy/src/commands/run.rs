@@ -11,9 +11,9 @@ use crate::commands::selection::Selection;
 use crate::error::DeployError;
 use crate::lock;
 use crate::operator::Operator;
-use crate::pipeline::{Command, Done, Locking, Planned, Planner};
+use crate::pipeline::planner::{Description, Planner, Planning, Reads};
+use crate::pipeline::{Command, Locking, Outcome, Planned};
 use crate::session::Session;
-use crate::state::contents::Contents;
 use crate::state::{audit, command_text};
 use crate::steps::containers;
 use futures_util::future::LocalBoxFuture;
@@ -70,7 +70,7 @@ pub fn create<'a>(
                 selection: &selection,
                 words: &words,
             };
-            let Done { session, planned, .. } = command.change_with(&planner, lock).await?;
+            let Outcome { session, planned } = command.change_under(lock, &planner).await?;
             let planned = *planned.plan.one_off.ok_or_else(|| selection.not_running())?;
             audit::begin(operator).await;
             let context = session.step_context();
@@ -99,44 +99,31 @@ struct Dependencies<'a> {
 }
 
 impl Planner for Dependencies<'_> {
-    type Sequence = ();
-
-    fn locking(&self) -> Locking {
-        Locking::IfChanging
+    fn describe(&self, _: &Project) -> Result<Description<'_>, DeployError> {
+        Ok(Description {
+            locking: Locking::IfChanging,
+            reads: Reads::FilesOf(&self.intent),
+            reports_addresses: false,
+            ..Description::of(&self.intent)
+        })
     }
 
-    fn intent(&self) -> Option<&Intent> {
-        Some(&self.intent)
-    }
-
-    /// The configs and secrets of services that the command does not involve may be missing.
-    fn contents(&self, project: &Project) -> Result<Contents, DeployError> {
-        let contents = Contents::read(project).or_else(|_| {
-            let mut involved = project.clone();
-            (involved.services).retain(|_, service| self.intent.involves(project, service));
-            Contents::read(&involved)
-        });
-        contents?.with_sources(project, true)
-    }
-
-    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<()>, DeployError> {
-        self.selection.check_hosts(&session.pool)?;
-        let mut planned = Planned::new(session.plan(observed, &self.intent)?, ());
-        planned.taken = up::applied_services(&session.project, observed, &self.intent);
-        if self.intent.keeps_definitions() {
-            let existing = revision::running(observed);
-            planned.taken.retain(|service| !existing.contains_key(service));
-            planned.plan.notes.extend(self.differences(session, observed));
-        }
-        if !planned.plan.is_empty() && (self.intent.removes_orphans() || !planned.taken.is_empty()) {
-            planned.covered.clone_from(&planned.taken);
-            planned.revision = Some(self.words.to_owned());
-        }
-        Ok(planned)
-    }
-
-    fn reports_addresses(&self) -> bool {
-        false
+    fn plan<'a>(&'a self, session: &'a Arc<Session>, observed: &'a Observation) -> Planning<'a> {
+        Box::pin(async move {
+            self.selection.check_hosts(&session.pool)?;
+            let mut planned = Planned::new(session.plan(observed, &self.intent)?, ());
+            planned.taken = up::applied_services(&session.project, observed, &self.intent);
+            if self.intent.keeps_definitions() {
+                let existing = revision::running(observed);
+                planned.taken.retain(|service| !existing.contains_key(service));
+                planned.plan.notes.extend(self.differences(session, observed));
+            }
+            if !planned.plan.is_empty() && (self.intent.removes_orphans() || !planned.taken.is_empty()) {
+                planned.covered.clone_from(&planned.taken);
+                planned.revision = Some(self.words.to_owned());
+            }
+            Ok(planned.into())
+        })
     }
 }
 

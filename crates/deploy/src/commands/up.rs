@@ -1,6 +1,7 @@
 //! Runs `up`, `create` and `scale`, and plans every change that comes from a Compose file.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::ready;
 use std::sync::Arc;
 
 use futures_util::future::LocalBoxFuture;
@@ -8,7 +9,8 @@ use futures_util::future::LocalBoxFuture;
 use crate::error::DeployError;
 use crate::hosts::make_ready::HostOptions;
 use crate::operator::Operator;
-use crate::pipeline::{Command, Hosts, Locking, Planned, Planner};
+use crate::pipeline::planner::{Change, Description, HostUse, Planner, Planning, Reads};
+use crate::pipeline::{Command, Locking, Planned};
 use crate::session::Session;
 use crate::state::contents::Contents;
 use crate::state::{command_text, first_reads};
@@ -78,47 +80,47 @@ pub struct FromFile<'a> {
 }
 
 impl Planner for FromFile<'_> {
-    type Sequence = ();
+    fn describe(&self, project: &Project) -> Result<Description<'_>, DeployError> {
+        self.description(project)
+    }
 
-    fn hosts(&self, project: &Project) -> Hosts {
-        if project.environment.is_guest {
-            return Hosts::AsTheyAre;
-        }
+    fn plan<'a>(&'a self, session: &'a Arc<Session>, observed: &'a Observation) -> Planning<'a> {
+        Box::pin(ready(self.change(session, observed)))
+    }
+}
+
+impl<'a> FromFile<'a> {
+    pub(super) fn description(&self, project: &Project) -> Result<Description<'a>, DeployError> {
+        check_intent(project, self.intent)?;
+        Ok(Description {
+            locking: Locking::IfChanging,
+            hosts: HostUse::AsInFile(self.host_options(project)),
+            reads: match self.contents {
+                Some(contents) => Reads::Given(contents),
+                None if self.intent.keeps_definitions() => Reads::Files,
+                None => Reads::FilesAndReceivers,
+            },
+            ..Description::of(self.intent)
+        })
+    }
+
+    pub(super) fn host_options(&self, project: &Project) -> HostOptions {
         let intent = self.intent;
         let replicas = selected(project, intent).filter_map(|service| {
             let of_file = service.deploy.replicas.filter(|_| !intent.keeps_definitions());
             let wanted = intent.replicas(&service.name).or(of_file)?;
             Some((service.name.clone(), wanted))
         });
-        Hosts::AsInFile(HostOptions {
+        HostOptions {
             replicas: replicas.collect(),
             replace: intent.has(|options| options.replace_hosts),
             all_at_once: intent.has(|options| options.all_at_once),
             rejoin: intent.has(|options| options.rejoin),
             ..HostOptions::default()
-        })
-    }
-
-    fn locking(&self) -> Locking {
-        Locking::IfChanging
-    }
-
-    fn intent(&self) -> Option<&Intent> {
-        Some(self.intent)
-    }
-
-    fn contents(&self, project: &Project) -> Result<Contents, DeployError> {
-        check_intent(project, self.intent)?;
-        match self.contents {
-            Some(contents) => Ok(contents.clone()),
-            None if !self.intent.keeps_definitions() => Contents::read(project)?
-                .with_receivers(project)?
-                .with_sources(project, true),
-            None => Contents::read(project)?.with_sources(project, true),
         }
     }
 
-    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<()>, DeployError> {
+    pub(super) fn change(&self, session: &'a Session, observed: &Observation) -> Result<Change<'a>, DeployError> {
         let (project, intent) = (&*session.project, self.intent);
         let mut planned = Planned::new(session.plan(observed, intent)?, ());
         planned.outages = outages::of_updates(observed, &planned.plan);
@@ -129,26 +131,36 @@ impl Planner for FromFile<'_> {
             planned.taken.clone_from(&planned.covered);
         }
         planned.revision = Some(self.words.to_owned());
-        Ok(planned)
+        Ok(Change {
+            report: Some(Box::new(move |observed, changes| {
+                report(session, observed, intent, changes)
+            })),
+            ..planned.into()
+        })
     }
+}
 
-    fn report(&self, session: &Session, observed: &Observation, (): &(), changes: usize) -> Result<(), DeployError> {
-        let names: Vec<String> = (in_service::states(observed)
-            .keys()
-            .map(|service| format!("`{service}`")))
-        .collect();
-        if self.intent.in_service().is_some() && changes > 0 && !names.is_empty() {
-            session.note(format!(
+pub(super) fn report(
+    session: &Session,
+    observed: &Observation,
+    intent: &Intent,
+    changes: usize,
+) -> Result<(), DeployError> {
+    let names: Vec<String> = (in_service::states(observed)
+        .keys()
+        .map(|service| format!("`{service}`")))
+    .collect();
+    if intent.in_service().is_some() && changes > 0 && !names.is_empty() {
+        session.note(format!(
                 "upgraded, not confirmed: {}; run `hoist confirm` to make the upgrade final, or `hoist rollback` to restore the previous version",
                 names.join(", ")
             ));
-        }
-        // A repeated `up --strict` must fail again, although it changes nothing.
-        if changes > 0 || self.intent.is_strict() {
-            session.read_back(observed, self.intent)?;
-        }
-        Ok(())
     }
+    // A repeated `up --strict` must fail again, although it changes nothing.
+    if changes > 0 || intent.is_strict() {
+        session.read_back(observed, intent)?;
+    }
+    Ok(())
 }
 
 fn selected<'a>(project: &'a Project, intent: &'a Intent) -> impl Iterator<Item = &'a Service> {

@@ -10,6 +10,7 @@ mod services;
 use std::time::Duration;
 
 use crate::error::DeployError;
+use crate::lock::held::Held;
 use crate::operator::Operator;
 use hoist_bootstrap::{SshSession, disks};
 use hoist_compose::model::cinder;
@@ -102,12 +103,12 @@ impl<'a> PoolVolumes<'a> {
     }
 
     /// Makes the changes. Swarm then starts the services by itself.
-    pub async fn apply(&self, changes: &[VolumeChange]) -> Result<(), DeployError> {
+    pub async fn apply(&self, held: &Held, changes: &[VolumeChange]) -> Result<(), DeployError> {
         let work = async {
             let stopped = Box::pin(self.before_stop(changes)).await?;
             let mut outcome = Ok(());
             for change in changes {
-                let changed = Box::pin(self.change(change)).await;
+                let changed = Box::pin(self.change(held, change)).await;
                 if pending_stop(&changed).is_some() {
                     outcome = changed;
                     continue;
@@ -124,7 +125,7 @@ impl<'a> PoolVolumes<'a> {
         self.operator.unless_interrupted("the Cinder volumes", work).await?
     }
 
-    async fn change(&self, change: &VolumeChange) -> Result<(), DeployError> {
+    async fn change(&self, _: &Held, change: &VolumeChange) -> Result<(), DeployError> {
         let (name, cinder) = (change.name.as_str(), self.cinder);
         let target = self
             .survey

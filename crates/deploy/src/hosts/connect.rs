@@ -6,18 +6,18 @@ mod unreached;
 
 use std::time::Duration;
 
+use crate::lock::held::Held;
 use futures_util::future::join_all;
 use hoist_plan::resources::encryption;
 use indexmap::IndexMap;
 use tracing::Instrument;
 
-use super::{engine_mix, paths};
+use super::firewall::joining::{self, Joining};
+use super::{engine_mix, paths, trust};
 use crate::data::guard::DataAdmission;
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
 use crate::operator::Operator;
-use crate::pool::firewall::joining::{self, Joining};
-use crate::pool::protection;
 use crate::pool::settings::settings;
 use crate::pool::{Pool, PoolSurvey};
 use crate::state::signing;
@@ -76,13 +76,14 @@ impl<'a> HostChangeContext<'a> {
         }
     }
 
-    pub(super) fn handover<'b>(&'b self, pool: &'b Pool) -> super::handover::Handover<'b> {
-        super::handover::Handover::of(self.operator, self.providers, pool)
+    pub(super) fn handover<'b>(&'b self, held: &'b Held, pool: &'b Pool) -> super::handover::Handover<'b> {
+        super::handover::Handover::of(held, self.operator, self.providers, pool)
     }
 
     /// Creates new hosts, bootstraps new and existing ones, and joins them to the cluster.
     pub(super) async fn connect(
         &self,
+        _: &Held,
         existing: Vec<Host>,
         create: Vec<HostRequest>,
     ) -> Result<Connected, DeployError> {
@@ -377,7 +378,7 @@ impl<'a> HostChangeContext<'a> {
                 }
             };
             created = Some(host.clone());
-            let host = Box::pin(protection::before_bootstrap(project, operator, providers, host)).await?;
+            let host = Box::pin(trust::before_bootstrap(project, operator, providers, host)).await?;
             let report_progress = |progress| self::report_progress(operator, &name, progress);
             let bootstrap = Bootstrap {
                 host: &host,

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use super::drain_host::{self, Purpose, activate, close, plan_drain};
 use super::handover::Handover;
+use super::{firewall, trust};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::HostProgress;
 use crate::hosts::cloud_volumes::evacuation::{Evacuation, Stranded};
+use crate::lock::held::Held;
 use crate::operator::Operator;
-use crate::pool::{firewall, trust};
 use futures_util::future::BoxFuture;
 use hoist_bootstrap::{self as bootstrap, BootstrapError};
 use hoist_engine::error::{Logged, cause_chain};
@@ -40,6 +41,7 @@ pub enum ProviderRemoval {
 ///
 /// A call to a manager failed, or the operator interrupted.
 pub fn decommission<'a>(
+    held: &'a Held,
     operator: &'a Operator,
     providers: &'a Providers,
     hosts: &'a [&'a Host],
@@ -61,6 +63,7 @@ pub fn decommission<'a>(
             return Ok(vec![failure]);
         }
         Evacuation {
+            held,
             operator,
             providers: Some(providers),
             engines,
@@ -76,7 +79,7 @@ pub fn decommission<'a>(
         };
         for (turn, host) in hosts.iter().enumerate() {
             let was_open = ObservedNode::of_host(&nodes, &host.name).is_some_and(|node| node.active);
-            let taken = one(operator, providers, host, &nodes, engines, removal).await;
+            let taken = one(held, operator, providers, host, &nodes, engines, removal).await;
             if taken.is_err() && was_open {
                 reopen(&host.name, engines, operator).await;
             }
@@ -130,6 +133,7 @@ async fn lack_of_capacity(
 }
 
 async fn one(
+    held: &Held,
     operator: &Operator,
     providers: &Providers,
     host: &Host,
@@ -146,6 +150,7 @@ async fn one(
             super::serving::announce_ports(&host.name, &ports, operator);
         }
         let handover = Handover {
+            held,
             operator,
             providers,
             engines,
@@ -161,7 +166,7 @@ async fn one(
         if let Some(engine) = remaining {
             // The node of a demoted manager may be removed while its engine reconnects.
             bootstrap::leave(host, engine, &operator.runtime).await?;
-            crate::pool::address::members::release(host, nodes, operator).await?;
+            super::address::release(host, nodes, operator).await?;
         }
         let provider = providers.of_host(host)?;
         match removal {

@@ -1,19 +1,22 @@
 //! Before planned work, keeps new connections to the pool's address or names away from a host, and lets open ones end.
 
+mod balancer;
+
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all, try_join_all};
 
-use super::dns::{self, Records};
 use super::drain_host::{self, Purpose, during};
-use super::resources;
 use crate::error::{DeployError, HostFailureCause};
+use crate::lock::held::Held;
 use crate::operator::Operator;
 use crate::polling::interruptible;
 use crate::pool::Pool;
 use crate::pool::address::{self, members};
+use crate::steps::dns_records::Records;
 use crate::steps::ingress::old_routers;
+use crate::steps::resources;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engine, EngineError, Engines};
 use hoist_hosts::openstack::balancer::Targets;
@@ -24,6 +27,7 @@ const LEAST_LIMIT: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy)]
 pub(crate) struct Handover<'a> {
+    pub held: &'a Held,
     pub operator: &'a Operator,
     pub providers: &'a Providers,
     pub engines: &'a Engines,
@@ -32,8 +36,9 @@ pub(crate) struct Handover<'a> {
 }
 
 impl<'a> Handover<'a> {
-    pub fn of(operator: &'a Operator, providers: &'a Providers, pool: &'a Pool) -> Self {
+    pub fn of(held: &'a Held, operator: &'a Operator, providers: &'a Providers, pool: &'a Pool) -> Self {
         Handover {
+            held,
             operator,
             providers,
             engines: &pool.engines,
@@ -73,18 +78,13 @@ impl<'a> Handover<'a> {
             return self.without_records(host, work).await;
         };
         let (name, operator) = (&host.name, self.operator);
-        let (nodes, mut targets) = read(manager).await.map_err(|source| during(name, source))?;
+        let (nodes, targets) = read(manager).await.map_err(|source| during(name, source))?;
         let node = ObservedNode::of_host(&nodes, name).filter(|node| host.running && (node.ready || node.unknown));
         if node.is_none() || targets.ports.is_empty() {
             return work(false).await;
         }
         if let Some(cloud) = self.providers.cloud() {
-            targets.hosts.insert(name.clone(), false);
-            let has_others = targets.hosts.values().any(|serves| *serves);
-            if has_others {
-                self.point(cloud, &targets).await?;
-            }
-            return work(has_others).await;
+            return Box::pin(self.without_member(cloud, host, targets, work)).await;
         }
         let Some((_, own_address)) = node.and_then(members::addresses) else {
             return work(false).await;
@@ -148,8 +148,7 @@ impl<'a> Handover<'a> {
         else {
             return work(false).await;
         };
-        let records = Records::of(self.operator, self.providers, self.engines.manager.as_ref()).await;
-        let Some(records) = records.map_err(|source| during(&host.name, source))? else {
+        let Some(records) = self.records().await.map_err(|source| during(&host.name, source))? else {
             return work(false).await;
         };
         let outcome = match Box::pin(records.withdraw(node, self.operator.service_timeout.max(LEAST_LIMIT))).await {
@@ -160,16 +159,17 @@ impl<'a> Handover<'a> {
         outcome
     }
 
+    /// Returns `None` if the pool has no zones.
+    pub async fn records(self) -> Result<Option<Records<'a>>, EngineError> {
+        Records::of(self.held, self.operator, self.providers, self.engines.manager.as_ref()).await
+    }
+
     /// Makes the load balancer and the DNS records follow a change of hosts. Returns the balancer's changes.
     pub fn settle(self) -> BoxFuture<'a, Result<usize, DeployError>> {
         Box::pin(async move {
             let changes = self.settle_balancer(false).await?;
-            if let Some(records) = Records::of(self.operator, self.providers, self.engines.manager.as_ref()).await? {
-                match Box::pin(records.follow(false)).await {
-                    Ok(found) => dns::warn(self.operator, dns::problems(&found, |_| true)),
-                    Err(dns::Failure::Other(error)) => dns::warn(self.operator, Some(error)),
-                    Err(interrupted) => return Err(interrupted.into()),
-                }
+            if let Some(records) = self.records().await? {
+                Box::pin(records.follow_hosts()).await?;
             }
             Ok(changes)
         })

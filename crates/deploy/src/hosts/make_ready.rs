@@ -5,22 +5,25 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::connect::{Connected, HostChangeContext};
 use super::decommission::{ProviderRemoval, decommission, settle_managers};
-use super::drain_host;
-use super::{news, resources, serving, update_hosts};
+use super::{address, drain_host, firewall, news, serving, update_hosts};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
 use crate::hosts::cloud_volumes::evacuation::{self, Evacuation, Stranded};
-use crate::lock::{self, Acquisition, Lock};
+use crate::lock::held::Held;
+use crate::lock::{Acquisition, Lock};
 use crate::operator::Operator;
-use crate::pool::{Pool, PoolSurvey, machines, survey, without_hosts};
-use crate::pool::{address, firewall};
-use crate::pool::{protection, trust};
-use futures_util::future::BoxFuture;
+use crate::pool::{self, Pool, PoolSurvey, machines, protection, trust};
+use crate::steps::resources;
 use hoist_base::difference::Reason;
+
+// Former paths.
+pub use crate::pipeline::hosts::{make_ready, make_ready_from};
 use hoist_compose::Project;
 use hoist_compose::model::{DockerApi, PoolAddress};
 use hoist_engine::observation::ObservedNode;
+use hoist_hosts::groups::HostReplacement;
 use hoist_hosts::{Host, HostChanges};
+use hoist_plan::{Action, Plan, Step, Turn};
 
 /// Options for existing hosts.
 #[derive(Debug, Clone, Default)]
@@ -40,209 +43,233 @@ pub struct HostOptions {
     pub replicas: BTreeMap<String, u64>,
 }
 
-/// Makes the pool match the Compose file and connects to its engines.
-///
-/// Creates and bootstraps all hosts concurrently. Cluster members whose engine has to stop follow
-/// in turns. Then removes surplus hosts. With [`HostOptions::replace`], also replaces hosts with
-/// changed creation settings, one after another.
-///
-/// # Errors
-///
-/// [`DeployError::Hosts`] if no host could be prepared. If only some failed, they are in
-/// [`Pool::failed`].
-pub fn make_ready<'a>(
-    project: &'a Project,
-    operator: &'a Operator,
-    options: HostOptions,
-) -> BoxFuture<'a, Result<Pool, DeployError>> {
-    Box::pin(async move {
-        let survey = match project.hosts.is_empty() {
-            true => None,
-            false => Some(survey(project, operator).await?),
-        };
-        make_ready_from(project, operator, survey.as_ref(), &options).await
-    })
-}
-
-/// Does the same as [`make_ready`], based on an existing survey. `None` if the project has no pool.
-///
-/// # Errors
-///
-/// The same as [`make_ready`].
-pub fn make_ready_from<'a>(
-    project: &'a Project,
-    operator: &'a Operator,
-    survey: Option<&'a PoolSurvey>,
-    options: &'a HostOptions,
-) -> BoxFuture<'a, Result<Pool, DeployError>> {
-    Box::pin(async move {
-        let Some(survey) = survey else {
-            return Ok(without_hosts(operator.local_engine()?));
-        };
-        // The operator has given up an interrupted removal, so the hosts may get new data.
-        super::remove_hosts::remember_checked(project, operator, &[]);
-        if project.pool.docker.api == DockerApi::Tls {
-            trust::maintain(&survey.existing, &survey.nodes, &survey.certificate_store, operator).await?;
-            let is_new = |name: &str| !survey.existing.iter().any(|host| host.name == name);
-            let changes = survey.host_changes(options.replace);
-            if !changes.replace.is_empty() || changes.create.iter().any(|request| is_new(&request.name)) {
-                // A new machine needs a certificate, so check first that this operator can sign one.
-                (survey.certificate_store.check_can_sign()).map_err(trust::of_pool(&project.pool.name))?;
-            }
-        }
-        let is_new_pool = matches!(survey.certificate_store.trust(), Ok(None));
-        let changed = change_hosts(project, operator, survey, options).await;
-        if is_new_pool {
-            news::of_ca_key(operator, &survey.certificate_store);
-        }
-        changed
-    })
-}
-
-/// Makes the changes that a survey has found, with the pool's lock.
-pub(crate) async fn change_hosts(
+/// Fails if this machine cannot sign the certificate that a new machine needs, and warns of expiries.
+pub(crate) fn check_operator(
     project: &Project,
     operator: &Operator,
     survey: &PoolSurvey,
     options: &HostOptions,
-) -> Result<Pool, DeployError> {
-    let work =
-        async |lock: &Lock, operator: &Operator| change_with_lock(project, operator, survey, options, lock).await;
-    lock::while_holding_pool(operator, work).await
-}
-
-async fn change_with_lock(
-    project: &Project,
-    operator: &Operator,
-    survey: &PoolSurvey,
-    options: &HostOptions,
-    lock: &Lock,
-) -> Result<Pool, DeployError> {
-    // The previous holder of the lock may have changed any host.
-    let start_again = async || {
-        let survey = survey.again(project, operator).await?;
-        lock.take_if_led(&survey.engines, &survey.tunnels).await?;
-        change_with_lock(project, operator, &survey, options, lock).await
-    };
-    let has_work = |survey: &PoolSurvey| options.examine_all || options.rejoin || !survey.is_settled(options.replace);
-    if has_work(survey) && lock.take_if_led(&survey.engines, &survey.tunnels).await? == Acquisition::AfterWaiting {
-        return Box::pin(start_again()).await;
+) -> Result<(), DeployError> {
+    // The operator has given up an interrupted removal, so the hosts may get new data.
+    super::remove_hosts::remember_checked(project, operator, &[]);
+    if project.pool.docker.api == DockerApi::Tls {
+        trust::warn_of_expiries(&survey.nodes, &survey.certificate_store, operator)?;
+        let is_new = |name: &str| !survey.existing.iter().any(|host| host.name == name);
+        let changes = survey.host_changes(options.replace);
+        if !changes.replace.is_empty() || changes.create.iter().any(|request| is_new(&request.name)) {
+            (survey.certificate_store.check_can_sign()).map_err(trust::of_pool(&project.pool.name))?;
+        }
     }
+    Ok(())
+}
+
+/// Returns the plan for hosts, or fails if the pool cannot have what the file demands.
+pub(crate) async fn plan(
+    project: &Project,
+    operator: &Operator,
+    survey: &PoolSurvey,
+    options: &HostOptions,
+) -> Result<Plan, DeployError> {
+    let (hosts, nodes) = (&survey.difference, &survey.nodes);
     Box::pin(protection::check(
         project,
         operator,
-        &survey.nodes,
-        &survey.difference.create,
+        nodes,
+        &hosts.create,
         &survey.unready,
     ))
     .await?;
-    Box::pin(address::check(
-        project,
-        operator,
-        &survey.difference.keep,
-        &survey.nodes,
-    ))
-    .await?;
-    // This comes first, because a missing rule or address may be why the cluster has no leader.
-    let changes = survey.host_changes(options.replace);
-    let mut updated = resources::update(project, operator, &survey.providers, &changes).await?;
-    let mut again = match updated.done > 0 && !survey.existing.is_empty() {
-        true => Some(survey.again(project, operator).await?),
-        false => None,
-    };
-    let rescued = Box::pin(evacuation::rescue(operator, again.as_ref().unwrap_or(survey))).await?;
-    if rescued > 0 {
-        updated.planned += rescued;
-        again = Some(survey.again(project, operator).await?);
-    }
-    let survey = again.as_ref().unwrap_or(survey);
-    survey.check_leader(project)?;
-    report_differences(survey, operator, options.replace);
-    if !has_work(survey) {
-        for host in &survey.difference.keep {
-            operator.report_host(&host.name, HostProgress::UpToDate);
-        }
-        let mut pool = Pool {
-            changed: updated.planned,
-            ..survey.as_it_is()
+    Box::pin(pool::address::check(project, operator, &hosts.keep, nodes)).await?;
+    let mut plan = Plan::default();
+    (plan.steps, plan.notes) = survey.plan(&project.pool.name, options.replace).await?;
+    let leaves = |action: &Action| matches!(action, Action::RemoveHost { .. } | Action::ReplaceHost { .. });
+    plan.steps.retain(|step| !options.keep_hosts || !leaves(&step.action));
+    if plan.is_empty() {
+        // Any other step has these changes with it.
+        let all = Vec::from_iter(hosts.keep.iter().map(|host| &*host.name));
+        let (hosts, why) = if options.examine_all || options.rejoin {
+            (all, "examined on request")
+        } else if pool::address::has_old_labels(project, survey).await? {
+            (all, "its label for the pool's address changes")
+        } else {
+            (
+                evacuation::silent_holders(survey),
+                "does not answer, and has Cinder volumes",
+            )
         };
-        update_address(&HostChangeContext::new(project, operator, survey), &mut pool).await?;
-        return Ok(pool);
+        let step = |host: &str| Step::new(Action::BootstrapHost { host: host.to_owned() }, why);
+        plan.steps.extend(hosts.into_iter().map(step));
     }
-    let mut hosts = survey.difference.keep.clone();
-    // If no remaining host is a manager, the hosts would create a second cluster. So include the
-    // surplus hosts: a manager among them lets the others join.
-    let stays = |node: &ObservedNode| hosts.iter().any(|host| host.name == node.host_name());
-    if !survey.nodes.iter().any(|node| node.manager && stays(node)) {
-        hosts.extend(survey.difference.remove.iter().filter(|host| host.running).cloned());
+    let trust = survey
+        .certificate_store
+        .trust()
+        .map_err(trust::of_pool(&project.pool.name))?;
+    if project.pool.docker.api == DockerApi::Tls && trust.is_some_and(|trust| trust.must_sign_ahead()) {
+        plan.put_first(vec![Step::new(Action::RenewCertificates, "due for renewal")]);
     }
-    let work = HostChangeContext {
-        all_at_once: options.all_at_once,
-        rejoin: options.rejoin,
-        ..HostChangeContext::new(project, operator, survey)
-    };
-    let Connected { mut pool, deferred } = work.connect(hosts, survey.difference.create.clone()).await?;
-    pool.changed += updated.planned + usize::from(survey.manager_change().is_some());
-    pool.tunnels.extend(survey.tunnels.iter().cloned());
-    for (name, engine) in &survey.engines.hosts {
-        pool.engines.hosts.entry(name.clone()).or_insert_with(|| engine.clone());
-    }
-    // The survey may have found no manager. A cluster that this run has created stops no host.
-    let is_shared = !survey.existing.is_empty();
-    if is_shared && lock.take(&pool).await? == Acquisition::AfterWaiting {
-        return Box::pin(start_again()).await;
-    }
-    let stopping = async {
-        update_hosts::update(&work, deferred, &mut pool).await?;
-        if options.keep_hosts && pool.failed.is_empty() {
-            return Ok(());
-        }
-        remove_surplus(&work, &survey.difference.remove, &options.replicas, &mut pool).await?;
-        match options.replace && pool.failed.is_empty() {
-            true => replace_hosts(&work, survey, &mut pool).await,
-            false => Ok(()),
-        }
-    };
-    let stopped = Box::pin(stopping).await;
-    if is_shared {
-        // The engines through which the lock was taken may be gone.
-        lock.take_if_led(&pool.engines, &pool.tunnels).await?;
-    }
-    stopped?;
-    // The firewalls admit VRRP for as long as a host speaks it.
-    if project.pool.ingress.address == PoolAddress::None {
-        update_address(&work, &mut pool).await?;
-    }
-    let firewalls = Box::pin(firewall::update(
-        project,
-        operator,
-        &pool.hosts,
-        &pool.nodes,
-        &pool.engines,
-    ))
-    .await?;
-    // A host counts once.
-    pool.changed = pool.changed.max(firewalls);
-    update_address(&work, &mut pool).await?;
-    news::of_changed_hosts(project, operator, survey, &pool);
-    if pool.failed.is_empty() && !options.keep_hosts {
-        machines::remember(project, operator, &pool.hosts);
-        if !(changes.remove.is_empty() && changes.replace.is_empty()) {
-            // Remove the resources that only the removed machines used. List the hosts again first,
-            // because providers compare with their last list.
-            survey.providers.list().await.map_err(DeployError::Provider)?;
-            resources::update(project, operator, &survey.providers, &HostChanges::default()).await?;
-        }
-    }
-    Ok(pool)
+    Ok(plan)
 }
 
-async fn update_address(work: &HostChangeContext<'_>, pool: &mut Pool) -> Result<(), DeployError> {
+/// Runs the steps of [`Turn::Hosts`].
+pub(crate) struct HostSteps<'a> {
+    pub lock: &'a Lock,
+    pub project: &'a Project,
+    pub operator: &'a Operator,
+    pub survey: &'a PoolSurvey,
+    pub options: &'a HostOptions,
+    /// The hosts afterwards.
+    pub pool: Option<Pool>,
+    /// Another command has held the lock meanwhile, so the plan is old.
+    pub has_waited: bool,
+}
+
+impl HostSteps<'_> {
+    /// Returns the hosts, also if no step has run.
+    pub fn into_pool(self) -> Result<Pool, DeployError> {
+        let mut pool = match self.pool {
+            Some(pool) => pool,
+            None => unchanged(self.project, self.operator, self.survey, self.options)?,
+        };
+        let is_last = !self.options.keep_hosts || self.survey.leaving(true).iter().all(Vec::is_empty);
+        if self.options.replace && is_last && pool.failed.is_empty() {
+            pool.failed
+                .extend(self.survey.not_replaced.iter().map(|kept| HostFailure {
+                    host: kept.host.clone(),
+                    error: HostFailureCause::HoldsData {
+                        host: kept.host.clone(),
+                        blocker: kept.blocker.clone(),
+                    },
+                }));
+        }
+        Ok(pool)
+    }
+
+    pub async fn run(&mut self, held: &Held, steps: &[Step]) -> Result<(), DeployError> {
+        debug_assert!(steps.iter().all(|step| step.action.turn() == Turn::Hosts));
+        let HostSteps {
+            lock,
+            project,
+            operator,
+            survey,
+            options,
+            ..
+        } = *self;
+        // This comes first, because a missing rule or address may be why the cluster has no leader.
+        let changes = survey.host_changes(options.replace);
+        let mut updated = resources::update(held, project, operator, &survey.providers, &changes).await?;
+        let mut again = None;
+        if updated.done > 0 && !survey.existing.is_empty() {
+            again = Some(survey.again(project, operator).await?);
+        }
+        let rescued = Box::pin(evacuation::rescue(held, operator, again.as_ref().unwrap_or(survey))).await?;
+        if rescued > 0 {
+            updated.planned += rescued;
+            again = Some(survey.again(project, operator).await?);
+        }
+        let survey = again.as_ref().unwrap_or(survey);
+        let work = HostChangeContext {
+            all_at_once: options.all_at_once,
+            rejoin: options.rejoin,
+            ..HostChangeContext::new(project, operator, survey)
+        };
+        if !options.examine_all && !options.rejoin && survey.is_settled(options.replace) {
+            let pool = self.pool.insert(unchanged(project, operator, survey, options)?);
+            pool.changed = updated.planned;
+            return update_address(held, &work, pool).await;
+        }
+        survey.check_leader(project)?;
+        report_differences(survey, operator, options.replace);
+        let mut hosts = survey.difference.keep.clone();
+        // If no remaining host is a manager, the hosts would create a second cluster. So include the
+        // surplus hosts: a manager among them lets the others join.
+        let stays = |node: &ObservedNode| hosts.iter().any(|host| host.name == node.host_name());
+        if !survey.nodes.iter().any(|node| node.manager && stays(node)) {
+            hosts.extend(survey.difference.remove.iter().filter(|host| host.running).cloned());
+        }
+        let Connected { mut pool, deferred } = work.connect(held, hosts, survey.difference.create.clone()).await?;
+        pool.changed += updated.planned + usize::from(survey.manager_change().is_some());
+        pool.tunnels.extend(survey.tunnels.iter().cloned());
+        for (name, engine) in &survey.engines.hosts {
+            pool.engines.hosts.entry(name.clone()).or_insert_with(|| engine.clone());
+        }
+        // The survey may have found no manager to hold the lock.
+        self.has_waited = lock.take(&pool).await? == Acquisition::AfterWaiting;
+        if self.has_waited {
+            return Ok(());
+        }
+        // A host goes only if the plan says so, whatever a later survey has found.
+        let (mut surplus, mut replaced) = (Vec::new(), Vec::new());
+        for step in steps {
+            match &step.action {
+                Action::RemoveHost { host } => {
+                    surplus.extend(survey.difference.remove.iter().find(|own| own.name == *host))
+                }
+                Action::ReplaceHost { host, .. } => {
+                    replaced.extend(survey.difference.replace.iter().find(|own| own.host.name == *host))
+                }
+                _ => {}
+            }
+        }
+        let stopping = async {
+            update_hosts::update(held, &work, deferred, &BTreeMap::new(), &mut pool).await?;
+            remove_surplus(held, &work, &surplus, &options.replicas, &mut pool).await?;
+            if pool.failed.is_empty() {
+                replace_hosts(held, &work, &replaced, &mut pool).await?;
+            }
+            Ok::<_, DeployError>(())
+        };
+        let stopped = Box::pin(stopping).await;
+        // The engines through which the lock was taken may be gone.
+        lock.take_if_led(&pool.engines, &pool.tunnels).await?;
+        stopped?;
+        // The firewalls admit VRRP for as long as a host speaks it.
+        if project.pool.ingress.address == PoolAddress::None {
+            update_address(held, &work, &mut pool).await?;
+        }
+        let firewalls = firewall::update(held, project, operator, &pool.hosts, &pool.nodes, &pool.engines);
+        // A host counts once.
+        pool.changed = pool.changed.max(Box::pin(firewalls).await?);
+        update_address(held, &work, &mut pool).await?;
+        news::of_changed_hosts(project, operator, survey, &pool);
+        if pool.failed.is_empty() && surplus.len() == survey.difference.remove.len() {
+            machines::remember(project, operator, &pool.hosts);
+            if !(surplus.is_empty() && replaced.is_empty()) {
+                // Remove the resources that only the removed machines used. List the hosts again first,
+                // because providers compare with their last list.
+                survey.providers.list().await.map_err(DeployError::Provider)?;
+                resources::update(held, project, operator, &survey.providers, &HostChanges::default()).await?;
+            }
+        }
+        self.pool = Some(pool);
+        Ok(())
+    }
+}
+
+/// Reports that no host needs a change.
+fn unchanged(
+    project: &Project,
+    operator: &Operator,
+    survey: &PoolSurvey,
+    options: &HostOptions,
+) -> Result<Pool, DeployError> {
+    survey.check_leader(project)?;
+    if let Some(cloud) = survey.providers.cloud() {
+        cloud.remember_location()?;
+    }
+    report_differences(survey, operator, options.replace);
+    for host in &survey.difference.keep {
+        operator.report_host(&host.name, HostProgress::UpToDate);
+    }
+    Ok(survey.as_it_is())
+}
+
+async fn update_address(held: &Held, work: &HostChangeContext<'_>, pool: &mut Pool) -> Result<(), DeployError> {
     // Surplus hosts stay members until they have left.
     let mut hosts = [&pool.hosts, work.existing].concat();
     let mut seen = BTreeSet::from_iter(pool.failed.iter().map(|failure| failure.host.clone()));
     hosts.retain(|host| ObservedNode::of_host(&pool.nodes, &host.name).is_some() && seen.insert(host.name.clone()));
     let updating = address::update(
+        held,
         work.project,
         work.operator,
         work.providers,
@@ -281,8 +308,9 @@ fn report_differences(survey: &PoolSurvey, operator: &Operator, replace: bool) {
 /// Removes hosts beyond their group's count, one after another. Scales services down first, then
 /// drains each host and takes it out of the cluster.
 async fn remove_surplus(
+    held: &Held,
     work: &HostChangeContext<'_>,
-    surplus: &[Host],
+    surplus: &[&Host],
     replicas: &BTreeMap<String, u64>,
     pool: &mut Pool,
 ) -> Result<(), DeployError> {
@@ -302,22 +330,22 @@ async fn remove_surplus(
         // hosts.
         drain_host::lower(manager, &work.project.name, replicas).await?;
     }
-    if address::of(&pool.nodes).is_some() {
+    if pool::address::of(&pool.nodes).is_some() {
         // The new hosts may be the only ones that stay.
-        update_address(work, pool).await?;
+        update_address(held, work, pool).await?;
         for node in &pool.nodes {
             if node.ready && work.nodes.iter().all(|former| former.id != node.id) {
                 serving::restore(node, &pool.engines, work.operator).await?;
             }
         }
     }
-    let surplus: Vec<&Host> = surplus.iter().collect();
     pool.hosts
         .retain(|host| !surplus.iter().any(|other| other.name == host.name));
     let failed = decommission(
+        held,
         work.operator,
         work.providers,
-        &surplus,
+        surplus,
         &mut pool.engines,
         ProviderRemoval::Host,
     )
@@ -331,17 +359,13 @@ async fn remove_surplus(
 /// drained, removed, created again and serving before the next one starts.
 ///
 /// Stops at the first failure, so that the pool does not lose a second host to the same cause.
-async fn replace_hosts(work: &HostChangeContext<'_>, survey: &PoolSurvey, pool: &mut Pool) -> Result<(), DeployError> {
-    for held in &survey.not_replaced {
-        pool.failed.push(HostFailure {
-            host: held.host.clone(),
-            error: HostFailureCause::HoldsData {
-                host: held.host.clone(),
-                blocker: held.blocker.clone(),
-            },
-        });
-    }
-    for replacement in &survey.difference.replace {
+async fn replace_hosts(
+    held: &Held,
+    work: &HostChangeContext<'_>,
+    replaced: &[&HostReplacement],
+    pool: &mut Pool,
+) -> Result<(), DeployError> {
+    for replacement in replaced {
         let host = &replacement.host;
         if pool.hosts.len() < 2 {
             let error = HostFailureCause::OnlyHost {
@@ -354,6 +378,7 @@ async fn replace_hosts(work: &HostChangeContext<'_>, survey: &PoolSurvey, pool: 
             break;
         }
         let failed = decommission(
+            held,
             work.operator,
             work.providers,
             &[host],
@@ -367,7 +392,7 @@ async fn replace_hosts(work: &HostChangeContext<'_>, survey: &PoolSurvey, pool: 
         }
         pool.hosts.retain(|other| other.name != host.name);
         let connected = work
-            .connect(pool.hosts.clone(), vec![replacement.request.clone()])
+            .connect(held, pool.hosts.clone(), vec![replacement.request.clone()])
             .await?
             .pool;
         let complete = connected.failed.is_empty();
@@ -381,18 +406,19 @@ async fn replace_hosts(work: &HostChangeContext<'_>, survey: &PoolSurvey, pool: 
             break;
         }
         let volumes = Evacuation {
+            held,
             operator: work.operator,
             providers: Some(work.providers),
             engines: &pool.engines,
         };
         Box::pin(volumes.move_volumes(&[], Stranded::Stays)).await?;
-        if address::of(&pool.nodes).is_some() {
-            update_address(work, pool).await?;
+        if pool::address::of(&pool.nodes).is_some() {
+            update_address(held, work, pool).await?;
         }
         if let Some(node) = ObservedNode::of_host(&pool.nodes, &host.name) {
             serving::restore(node, &pool.engines, work.operator).await?;
         }
-        work.handover(pool).settle().await?;
+        work.handover(held, pool).settle().await?;
     }
     Ok(())
 }

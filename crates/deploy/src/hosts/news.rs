@@ -39,7 +39,7 @@ pub(super) fn of_changed_hosts(project: &Project, operator: &Operator, before: &
 }
 
 /// Says where the key of a new CA is, if the command has got that far.
-pub(super) fn of_ca_key(operator: &Operator, store: &CertificateStore) {
+pub(crate) fn of_ca_key(operator: &Operator, store: &CertificateStore) {
     if store
         .trust()
         .is_ok_and(|trust| trust.is_some_and(|trust| trust.ca_key.is_some()))

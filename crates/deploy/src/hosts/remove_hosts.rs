@@ -9,25 +9,26 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::decommission::{ProviderRemoval, decommission};
-use super::dns::{self, Records};
-use super::resources;
 use crate::data::remembered;
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::HostProgress;
-use crate::lock;
+use crate::lock::held::Held;
+use crate::lock::{self, Acquisition, Lock};
 use crate::operator::Operator;
 use crate::pool::{PoolSurvey, machines, survey_unchecked};
 use crate::state::{audit, json_file};
+use crate::steps::dns_records::{Failure, Records};
+use crate::steps::resources;
 use hoist_bootstrap::known_cluster;
 use hoist_bootstrap::pki::HostLogin;
 use hoist_compose::Project;
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::{Engines, labels};
 use hoist_hosts::{Host, HostError, ProviderKind};
 use hoist_plan::operations::hosts;
 use hoist_plan::resources::host_data::HostData;
 use hoist_plan::resources::volumes;
-use hoist_plan::{Note, Plan};
+use hoist_plan::{Note, Plan, Step, dns_records};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
@@ -46,37 +47,75 @@ pub async fn remove_hosts(
     force: bool,
     but_for: Option<&str>,
 ) -> Result<usize, DeployError> {
-    let survey = survey_unchecked(project, operator).await?;
+    let work = async |lock: &Lock, operator: &Operator| remove(lock, project, operator, force, but_for).await;
+    lock::while_holding_pool(operator, work).await
+}
+
+async fn remove(
+    lock: &Lock,
+    project: &Project,
+    operator: &Operator,
+    force: bool,
+    but_for: Option<&str>,
+) -> Result<usize, DeployError> {
+    let mut survey = survey_unchecked(project, operator).await?;
+    // Without access, which only `--force` allows, this machine cannot sign a lock.
+    let (has_access, tunnels) = (survey.access.is_ok(), survey.tunnels.clone());
+    let take = async |engines: &Engines| {
+        let manager = engines.manager.clone().filter(|_| has_access);
+        lock.take_if_led(
+            &Engines {
+                manager,
+                hosts: engines.hosts.clone(),
+            },
+            &tunnels,
+        )
+        .await
+    };
+    let held = match take(&survey.engines).await {
+        Ok((held, Acquisition::AtOnce)) => held,
+        Ok((held, Acquisition::AfterWaiting)) => {
+            survey = survey_unchecked(project, operator).await?;
+            held
+        }
+        Err(DeployError::Engine(error)) if force => {
+            operator
+                .events
+                .warn(format!("the pool is not locked: {}", cause_chain(&error)));
+            Held::WAIVED
+        }
+        Err(error) => return Err(error),
+    };
     let losses = Box::pin(check(project, operator, &survey, force, but_for)).await?;
     let (own, others) = own_and_others(project, &survey);
     for message in losses {
         operator.events.warn(message);
     }
     if others.is_empty() && !own.is_empty() {
-        Box::pin(remove_records(project, operator, &survey, force)).await?;
+        Box::pin(remove_records(held, project, operator, &survey, force)).await?;
     }
     remember_checked(project, operator, &own);
     let total = own.len();
     let failed: Vec<HostFailure> = if others.is_empty() {
         audit::end_with_cluster(operator).await;
+        lock.leave_to_the_cluster().await;
         let outcomes = join_all(own.iter().map(|host| remove_with_all(host, &survey, operator))).await;
         outcomes.into_iter().filter_map(Result::err).collect()
     } else {
         // The other hosts keep the cluster, so it needs a manager among them, and replicas must
         // move first.
         let own: Vec<&Host> = own.iter().collect();
-        let removal = lock::while_holding_pool(operator, async |lock, operator| {
-            let mut engines = survey.engines.clone();
-            // Without access, which only `--force` allows, this machine cannot sign a lock.
-            let take = async |engines: &Engines| match survey.access {
-                Ok(()) => lock.take_if_led(engines, &survey.tunnels).await.map(drop),
-                Err(_) => Ok(()),
-            };
-            take(&engines).await?;
-            let failed = decommission(operator, &survey.providers, &own, &mut engines, ProviderRemoval::Host).await;
-            take(&engines).await.and(failed)
-        });
-        removal.await?
+        let mut engines = survey.engines.clone();
+        let failed = decommission(
+            held,
+            operator,
+            &survey.providers,
+            &own,
+            &mut engines,
+            ProviderRemoval::Host,
+        )
+        .await;
+        take(&engines).await.and(failed)?
     };
     if !failed.is_empty() {
         return Err(DeployError::Hosts {
@@ -90,7 +129,8 @@ pub async fn remove_hosts(
         // keys.
         return Ok(total);
     }
-    let total = total + resources::remove(project, operator, &survey.providers).await?;
+    lock.forget().await;
+    let total = total + resources::remove(held, project, operator, &survey.providers).await?;
     machines::remember(project, operator, &[]);
     let stays = project
         .hosts
@@ -118,6 +158,7 @@ pub async fn remove_hosts(
 }
 
 async fn remove_records(
+    held: &Held,
     project: &Project,
     operator: &Operator,
     survey: &PoolSurvey,
@@ -128,16 +169,17 @@ async fn remove_records(
         .manager
         .as_ref()
         .filter(|_| survey.access.is_ok() && !survey.nodes.is_empty());
-    let reason = match tokio::time::timeout(ANSWER_LIMIT, Records::of(operator, &survey.providers, manager)).await {
+    let reason = match tokio::time::timeout(ANSWER_LIMIT, Records::of(held, operator, &survey.providers, manager)).await
+    {
         Ok(Ok(Some(records))) => match records.remove_all().await {
-            Err(dns::Failure::Other(error)) if force => error.to_string(),
+            Err(Failure::Other(error)) if force => error.to_string(),
             outcome => return Ok(outcome?),
         },
         Ok(Ok(None)) if manager.is_some() => return Ok(()),
         _ if project.notify.zones.is_empty() => return Ok(()),
         _ => "the cluster does not answer".to_owned(),
     };
-    let hint = "delete them and their marks `_hoist.NAME`, before another customer gets the addresses";
+    let hint = "delete them and their marks in `_hoist.ZONE`, before another customer gets the addresses";
     operator
         .events
         .warn_with(format!("the pool's DNS records stay: {reason}"), hint);
@@ -149,6 +191,18 @@ fn own_and_others(project: &Project, survey: &PoolSurvey) -> (Vec<Host>, Vec<Hos
     all.partition(|host| project.hosts.contains_key(&host.group))
 }
 
+/// Returns the data that [`remove_hosts`] would delete, or the error with which it would refuse.
+pub(crate) async fn losses(
+    project: &Project,
+    operator: &Operator,
+    force: bool,
+    but_for: Option<&str>,
+) -> Result<(PoolSurvey, Vec<Note>), DeployError> {
+    let survey = survey_unchecked(project, operator).await?;
+    let losses = Box::pin(check(project, operator, &survey, force, but_for)).await?;
+    Ok((survey, losses.into_iter().map(Note::of).collect()))
+}
+
 /// Plans `remove_hosts`. The notes say which data is lost.
 pub async fn planned(
     project: &Project,
@@ -156,11 +210,25 @@ pub async fn planned(
     force: bool,
     but_for: Option<&str>,
 ) -> Result<Plan, DeployError> {
-    let (survey, mut plan) = (survey_unchecked(project, operator).await?, Plan::default());
-    let losses = Box::pin(check(project, operator, &survey, force, but_for)).await?;
-    plan.notes.extend(losses.into_iter().map(Note::of));
-    plan.steps = hosts::removals(&own_and_others(project, &survey).0);
-    Ok(plan)
+    let (survey, notes) = losses(project, operator, force, but_for).await?;
+    let (own, others) = own_and_others(project, &survey);
+    let mut steps = hosts::removals(&own);
+    if others.is_empty() {
+        if let Some(manager) = &survey.engines.manager
+            && let Some(stored) = manager.dns().await.logged()
+        {
+            let names = stored.names.keys();
+            steps.splice(..0, names.map(|name| dns_records::change(&stored, name, None).into()));
+        }
+        if let Some(cloud) = survey.providers.cloud() {
+            steps.extend(Box::pin(cloud.shared_removals()).await?.into_iter().map(Step::from));
+        }
+    }
+    Ok(Plan {
+        steps,
+        notes,
+        ..Plan::default()
+    })
 }
 
 /// Returns a warning for each host of the project's groups whose removal may cost data.
@@ -306,8 +374,8 @@ async fn remove_with_all(host: &Host, survey: &PoolSurvey, operator: &Operator) 
             let login = HostLogin::open(host, &operator.runtime, operator.ssh_timeout).await?;
             let owned = login.report.check_owner(&survey.certificate_store, operator.adopt);
             owned.map_err(|error| error.of_pool(&host.pool))?;
-            crate::pool::trust::leave_pool(host, engine, operator).await?;
-            crate::pool::address::members::release(host, &survey.nodes, operator).await?;
+            super::trust::leave_pool(host, engine, operator).await?;
+            super::address::release(host, &survey.nodes, operator).await?;
             hoist_bootstrap::firewall::remove(host, &operator.runtime).await?;
         }
         Ok::<(), HostFailureCause>(survey.providers.of_host(host)?.remove(host).await?)

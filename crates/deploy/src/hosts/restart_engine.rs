@@ -28,7 +28,7 @@ pub async fn restart_engine(project: &Project, operator: &Operator, name: &str) 
 
 async fn restart(project: &Project, operator: &Operator, name: &str, lock: &Lock) -> Result<(), DeployError> {
     let survey = survey(project, operator).await?;
-    let survey = lock.take_with_survey(survey, project, operator).await?;
+    let (held, survey) = lock.take_with_survey(survey, project, operator).await?;
     let failed = |failed| DeployError::Hosts {
         failed,
         total: 1,
@@ -66,7 +66,7 @@ async fn restart(project: &Project, operator: &Operator, name: &str, lock: &Lock
         session.run_as_root_to_success("requesting a restart", REQUEST).await
     };
     requested.await.map_err(DeployError::Cluster)?;
-    update_hosts::update(&work, vec![host], &mut pool).await?;
+    update_hosts::update(held, &work, vec![host], &[].into(), &mut pool).await?;
     crate::pool::firewall::health::forget(project, operator);
     match pool.failed.is_empty() {
         true => Ok(()),

@@ -21,6 +21,7 @@ use super::{engine_mix, outages, patch_host};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::HostProgress;
 use crate::hosts::patch_host::HostPatch;
+use crate::lock::held::Held;
 use crate::operator::Operator;
 use crate::polling::interruptible;
 use crate::pool::Pool;
@@ -36,22 +37,23 @@ use hoist_plan::operations::host_updates;
 const INTERVAL: Duration = Duration::from_millis(300);
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 
-/// Updates hosts of the cluster in the order and at the pace of the Compose file. Adds failures to
-/// `pool.failed`.
+/// Updates hosts of the cluster in the order and at the pace of the Compose file. In its turn, each host first gets
+/// its entry of `patches`. Adds failures to `pool.failed`. The caller holds the pool's lock.
 ///
 /// # Errors
 ///
 /// A call to a manager failed, or the operator interrupted.
-pub(crate) async fn update(work: &HostChangeContext<'_>, hosts: Vec<Host>, pool: &mut Pool) -> Result<(), DeployError> {
-    update_with_patches(work, hosts, &BTreeMap::new(), pool).await
+pub async fn update_with_patches(
+    work: &HostChangeContext<'_>,
+    hosts: Vec<Host>,
+    patches: &BTreeMap<String, HostPatch>,
+    pool: &mut Pool,
+) -> Result<(), DeployError> {
+    update(Held::WAIVED, work, hosts, patches, pool).await
 }
 
-/// Does the same as `update`. In its turn, each host first gets its entry of `patches`.
-///
-/// # Errors
-///
-/// The same as `update`.
-pub async fn update_with_patches(
+pub(crate) async fn update(
+    held: &Held,
     work: &HostChangeContext<'_>,
     hosts: Vec<Host>,
     patches: &BTreeMap<String, HostPatch>,
@@ -60,7 +62,7 @@ pub async fn update_with_patches(
     let was_interrupted = pool.nodes.iter().any(is_closed);
     reopen(work.operator, &hosts, pool).await?;
     if was_interrupted {
-        work.handover(pool).settle().await?;
+        work.handover(held, pool).settle().await?;
     }
     if hosts.is_empty() {
         return Ok(());
@@ -93,14 +95,14 @@ pub async fn update_with_patches(
             pause.await.map_err(|_| interrupted(&turns[number..]))?;
         }
         let of_turn: Vec<&Host> = hosts.iter().filter(|host| turn.contains(&host.name.as_str())).collect();
-        let failed = one_turn(work, &of_turn, patches, pool).await?;
+        let failed = one_turn(held, work, &of_turn, patches, pool).await?;
         if failed
             .iter()
             .any(|failure| matches!(failure.error, HostFailureCause::Interrupted))
         {
             return Err(interrupted(&turns[number..]));
         }
-        let settled = work.handover(pool).settle().await;
+        let settled = work.handover(held, pool).settle().await;
         super::handover::after(failed.is_empty(), settled, work.operator)?;
         if failed.is_empty() {
             done.extend(turn);
@@ -206,6 +208,7 @@ async fn wait_before_next_turn(
 
 /// Updates the hosts of one turn and waits until the cluster is as before.
 async fn one_turn(
+    held: &Held,
     work: &HostChangeContext<'_>,
     hosts: &[&Host],
     patches: &BTreeMap<String, HostPatch>,
@@ -238,6 +241,7 @@ async fn one_turn(
     };
     let mesh_ports = serving::mesh_ports(&manager).await?;
     let handover = Handover {
+        held,
         operator,
         providers: work.providers,
         engines: &engines,

@@ -1,45 +1,41 @@
-//! The part of the pool's address in the stages: its load balancer follows a change, and it must lead to a host.
+//! The part of the pool's address in the stages: a step for its load balancer, and the check that it leads to a host.
 
 use std::time::Duration;
 
-use super::{Hosts, Planner};
 use crate::error::DeployError;
-use crate::hosts::handover::Handover;
 use crate::pool::address::{self, health};
 use crate::session::Session;
 use hoist_compose::model::PoolAddress;
+use hoist_engine::error::Logged;
 use hoist_engine::{Observation, labels};
 use hoist_hosts::openstack::balancer::Targets;
+use hoist_hosts::{ResourceAction, ResourceChange};
 use hoist_plan::problem::Severity;
-use hoist_plan::{Action, Plan, Step};
+use hoist_plan::{Action, Plan};
 
 /// Covers an election of VRRP, and the first report of an amphora.
 const LIMIT: Duration = Duration::from_secs(45);
 
-/// Returns whether the command applies the file; `None` if it changes neither routes nor the file's hosts.
-pub(super) fn applies_file(planner: &impl Planner, session: &Session) -> Option<bool> {
-    let applies = matches!(planner.hosts(&session.project), Hosts::AsInFile(_));
-    (applies || planner.locking().covers_project() && planner.changes_definitions()).then_some(applies)
-}
-
-/// Adds the changes of listeners and members to a plan that is only shown.
-pub(super) async fn show(
-    planner: &impl Planner,
+/// Plans the listeners and members after the steps of `plan`. Returns `None` for a pool without a load balancer.
+pub(super) async fn plan(
     session: &Session,
     observed: &Observation,
-    plan: &mut Plan,
-) -> Result<(), DeployError> {
-    let cloud = session.providers.as_ref().and_then(|all| all.cloud());
-    let (Some(cloud), Some(applies_file)) = (cloud, applies_file(planner, session)) else {
-        return Ok(());
+    plan: &Plan,
+    applies_file: bool,
+) -> Result<Option<Action>, DeployError> {
+    let has_balancer = if applies_file {
+        matches!(session.project.pool.ingress.address, PoolAddress::Balancer(_))
+    } else {
+        address::of(observed.nodes()).is_some()
     };
-    let has_balancer = match applies_file {
-        true => matches!(session.project.pool.ingress.address, PoolAddress::Balancer(_)),
-        false => address::of(observed.nodes()).is_some(),
+    let Some(cloud) = session
+        .providers
+        .as_ref()
+        .and_then(|all| all.cloud())
+        .filter(|_| has_balancer)
+    else {
+        return Ok(None);
     };
-    if !has_balancer {
-        return Ok(());
-    }
     let planned = plan.steps.iter().rev().find_map(|step| match &step.action {
         Action::SettleIngress { ingress } => Some(ingress.ports.iter().copied().collect()),
         _ => None,
@@ -52,28 +48,18 @@ pub(super) async fn show(
         applies_file,
         ..address::targets(ports, observed.nodes())
     };
-    let changes = cloud
-        .point_balancer(&targets, None)
-        .await
-        .map_err(|error| DeployError::Provider(error.into()))?;
-    let after = Vec::from_iter(0..plan.steps.len());
-    plan.steps.extend(changes.into_iter().map(|one| Step {
-        after: after.clone(),
-        ..one.into()
-    }));
-    Ok(())
-}
-
-/// Makes those changes, and returns their number.
-pub(super) async fn follow(planner: &impl Planner, session: &Session) -> Result<usize, DeployError> {
-    match (&session.providers, applies_file(planner, session)) {
-        (Some(providers), Some(applies)) => {
-            Handover::of(&session.operator, providers, &session.pool)
-                .settle_balancer(applies)
-                .await
-        }
-        _ => Ok(0),
-    }
+    let unknown = ResourceChange {
+        kind: "load balancer",
+        name: session.project.pool.name.clone(),
+        change: ResourceAction::Change,
+        why: "its state is unknown".into(),
+    };
+    let changes = match cloud.point_balancer(&targets, None).await {
+        changes if session.is_dry_run => changes?,
+        // A fault of Octavia must not hold up a rollback. The step reports it.
+        changes => changes.logged().unwrap_or(vec![unknown]),
+    };
+    Ok(Some(Action::SettleBalancer { applies_file, changes }))
 }
 
 /// Waits until the address leads to a host, if the project has routes.

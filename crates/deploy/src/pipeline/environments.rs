@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use futures_util::future::try_join_all;
 
-use super::{Command, Hosts, Planner};
+use super::Run;
+use super::planner::HostUse;
 use crate::error::DeployError;
 use crate::pool::PoolSurvey;
 use crate::session::Session;
@@ -20,15 +21,14 @@ use hoist_plan::{Intent, Note};
 
 const CHANGE_HOSTS: &str = "an environment leaves the hosts of a shared pool alone; `hoist hosts up` changes them";
 
-impl Command<'_> {
+impl Run<'_> {
     /// Returns the project as a guest of its pool, unless it has that to itself.
-    pub(super) async fn as_guest(
-        self,
-        planner: &impl Planner,
-        survey: Option<&PoolSurvey>,
-    ) -> Result<Option<Arc<Project>>, DeployError> {
-        let (project, events) = (self.project, &self.operator.events);
-        let Some((survey, intent)) = survey.zip(planner.intent()).filter(|_| project.environment.shares_pool) else {
+    pub(super) async fn as_guest(&self, survey: Option<&PoolSurvey>) -> Result<Option<Arc<Project>>, DeployError> {
+        let (project, events) = (&*self.file, &self.operator.events);
+        let Some((survey, intent)) = survey
+            .zip(self.description.intent)
+            .filter(|_| project.environment.shares_pool)
+        else {
             return Ok(None);
         };
         if intent.has(|options| options.rejoin) || survey.engines.manager.is_none() && !survey.may_have_a_cluster() {
@@ -49,7 +49,7 @@ impl Command<'_> {
         if users.all(|name| *name == project.name) {
             return Ok(None);
         }
-        if matches!(planner.hosts(project), Hosts::AsInFile(_)) && !survey.is_settled(true) {
+        if matches!(self.description.hosts, HostUse::AsInFile(_)) && !survey.is_settled(true) {
             events.warn_with(
                 format!("the hosts of pool `{}` differ from the files", project.pool.name),
                 CHANGE_HOSTS,

@@ -1,27 +1,108 @@
 //! Defines what a command hands to the pipeline.
 
+use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::port_rules::PortRules;
+use futures_util::future::BoxFuture;
+
 use crate::error::DeployError;
 use crate::hosts::make_ready::HostOptions;
 use crate::hosts::outages;
+use crate::lock::held::Held;
 use crate::pool::ports::Ports;
 use crate::pool::{Pool, PoolSurvey};
 use crate::session::Session;
 use crate::state::contents::Contents;
-use crate::steps::execute::execute;
 use crate::steps::images::promotion::Promotion;
 use hoist_compose::Project;
 use hoist_engine::Observation;
+use hoist_engine::observation::ObservedContainer;
 use hoist_plan::operations::draining::Draining;
 use hoist_plan::{Intent, Plan};
 
-/// What a command does with the hosts.
-pub enum Hosts {
-    /// It creates, prepares and removes hosts until they match the file.
-    AsInFile(HostOptions),
-    AsTheyAre,
+/// The part of a command that the pipeline does not know.
+pub(crate) trait Planner: Sync {
+    /// Fails if the command does not fit the file.
+    fn describe(&self, project: &Project) -> Result<Description<'_>, DeployError>;
+
+    /// Decides what to do. It has no lock, and so changes nothing.
+    fn plan<'a>(&'a self, session: &'a Arc<Session>, observed: &'a Observation) -> Planning<'a>;
+}
+
+pub(crate) type Planning<'a> = BoxFuture<'a, Result<Change<'a>, DeployError>>;
+
+/// What the stages need to know of a command.
+pub(crate) struct Description<'a> {
+    pub locking: Locking,
+    pub hosts: HostUse<'a>,
+    pub reads: Reads<'a>,
+    pub observes: Observes,
+    /// The services and images that the command takes from the file. Without it, nothing is built or pulled.
+    pub intent: Option<&'a Intent>,
+    /// The images of another environment that the command deploys.
+    pub promotion: Option<&'a Promotion>,
+    /// Images may come from the operator's engine.
+    pub sends_images: bool,
+    /// The rules of ports, the load balancer and the DNS records follow, and trial replicas go.
+    pub changes_definitions: bool,
+    /// The command ends with the addresses of the project.
+    pub reports_addresses: bool,
+    /// `hoist rollback` is the way back after a failed step.
+    pub may_roll_back: bool,
+}
+
+impl<'a> Description<'a> {
+    /// A command that only acts on what exists.
+    pub const ON_EXISTING: Self = Description {
+        locking: Locking::First,
+        hosts: HostUse::WithLeader,
+        reads: Reads::Nothing,
+        observes: Observes::Cluster,
+        intent: None,
+        promotion: None,
+        sends_images: false,
+        changes_definitions: false,
+        reports_addresses: false,
+        may_roll_back: false,
+    };
+
+    /// A command that may change the definitions of services.
+    pub const DEPLOYING: Self = Description {
+        reads: Reads::Files,
+        observes: Observes::Everything,
+        changes_definitions: true,
+        reports_addresses: true,
+        ..Self::ON_EXISTING
+    };
+
+    /// A command that brings data back, with what is left of the pool.
+    pub const RESTORING: Self = Description {
+        hosts: HostUse::ThatAnswer,
+        sends_images: true,
+        reports_addresses: false,
+        ..Self::DEPLOYING
+    };
+
+    /// A command that deploys services of the file.
+    pub fn of(intent: &'a Intent) -> Self {
+        Description {
+            intent: Some(intent),
+            sends_images: true,
+            may_roll_back: intent.exact_images().is_none(),
+            ..Self::DEPLOYING
+        }
+    }
+
+    /// A command that changes single hosts. They belong to all projects.
+    pub fn on_hosts(leaving: &'a [String]) -> Self {
+        Description {
+            locking: Locking::Pool,
+            hosts: HostUse::All { leaving },
+            ..Self::ON_EXISTING
+        }
+    }
 }
 
 /// When a command takes the project's lock.
@@ -41,122 +122,67 @@ impl Locking {
     }
 }
 
-/// The part of a command that the pipeline does not know.
-#[expect(
-    async_fn_in_trait,
-    reason = "the pipeline is generic over its planner, and spawns no task"
-)]
-pub trait Planner: Sync {
-    /// The steps that must run one after another, each on the result of the one before.
-    type Sequence: Send + Sync;
+/// The hosts that a command works with.
+pub(crate) enum HostUse<'a> {
+    /// It first creates, prepares and removes hosts until they match the file.
+    AsInFile(HostOptions),
+    /// Those that stay, and the cluster must have a leader.
+    WithLeader,
+    /// The same without those that are down.
+    ThatAnswer,
+    /// Also surplus ones, with or without a leader.
+    All { leaving: &'a [String] },
+    /// Only for a [`super::Planner`] from outside.
+    Chosen(&'a (dyn Fn(&Project, &PoolSurvey) -> Result<Pool, DeployError> + Sync)),
+}
 
-    /// Returns false if the command only acts on what exists. By default, it then reads no content, asks
-    /// only the managers, and reports no address.
-    fn deploys(&self) -> bool {
-        true
+/// The configs, secrets and mounted files that a command needs.
+#[derive(Clone, Copy)]
+pub(crate) enum Reads<'a> {
+    Nothing,
+    Files,
+    /// Also the receivers of alerts, and the keys of zones.
+    FilesAndReceivers,
+    /// Those of services that the intent does not involve may be missing.
+    FilesOf(&'a Intent),
+    /// Those of a revision or a backup.
+    Given(&'a Contents),
+}
+
+impl Reads<'_> {
+    pub fn read(self, project: &Project) -> Result<Contents, DeployError> {
+        let contents = match self {
+            Reads::Nothing => return Ok(Contents::default()),
+            Reads::Given(contents) => return Ok(contents.clone()),
+            Reads::Files => Contents::read(project),
+            Reads::FilesAndReceivers => Contents::read(project)?.with_receivers(project),
+            Reads::FilesOf(intent) => Contents::read(project).or_else(|_| {
+                let mut involved = project.clone();
+                (involved.services).retain(|_, service| intent.involves(project, service));
+                Contents::read(&involved)
+            }),
+        };
+        contents?.with_sources(project, true)
     }
+}
 
-    fn hosts(&self, _project: &Project) -> Hosts {
-        Hosts::AsTheyAre
-    }
-
-    fn locking(&self) -> Locking {
-        Locking::First
-    }
-
-    /// Returns the services and images that the command takes from the file. Without an intent, it
-    /// builds and pulls nothing.
-    fn intent(&self) -> Option<&Intent> {
-        None
-    }
-
-    /// Returns whether images may come from the operator's engine.
-    fn sends_images(&self) -> bool {
-        self.intent().is_some()
-    }
-
-    /// Returns the images of another environment that the command deploys.
-    #[doc(hidden)]
-    fn promotion(&self) -> Option<&Promotion> {
-        None
-    }
-
-    fn contents(&self, project: &Project) -> Result<Contents, DeployError> {
-        if !self.deploys() {
-            return Ok(Contents::default());
-        }
-        Contents::read(project)?.with_sources(project, true)
-    }
-
-    /// Returns the hosts that a command with [`Hosts::AsTheyAre`] works with.
-    fn pool(&self, project: &Project, survey: &PoolSurvey) -> Result<Pool, DeployError> {
-        survey.to_pool(project)
-    }
-
-    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
-        if self.deploys() {
-            session.observe().await
-        } else {
-            session.observe_cluster().await
-        }
-    }
-
-    /// Decides what to do, and changes nothing.
-    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<Self::Sequence>, DeployError>;
-
-    /// Returns whether the pipeline adds the rules of ports, and the removal of trial replicas.
-    fn changes_definitions(&self) -> bool {
-        self.deploys()
-    }
-
-    /// Returns whether `hoist rollback` is the way back after a failed step.
-    fn may_roll_back(&self) -> bool {
-        self.intent().is_some_and(|intent| intent.exact_images().is_none())
-    }
-
-    /// Runs the steps of the plan. Returns the number of changes.
-    async fn run_steps(
-        &self,
-        session: &Session,
-        _: &Observation,
-        planned: &Planned<Self::Sequence>,
-    ) -> Result<usize, DeployError> {
-        execute(&planned.plan, &session.step_context()).await
-    }
-
-    /// Runs the sequence after the steps of the plan. Returns the number of changes.
-    async fn carry_out(
-        &self,
-        _session: &Session,
-        _observed: &Observation,
-        _sequence: &Self::Sequence,
-    ) -> Result<usize, DeployError> {
-        Ok(0)
-    }
-
-    /// Returns whether the command ends with the addresses of the project.
-    fn reports_addresses(&self) -> bool {
-        self.deploys()
-    }
-
-    /// Reports on the state after a change that has been verified and recorded.
-    fn report(
-        &self,
-        _session: &Session,
-        _observed: &Observation,
-        _sequence: &Self::Sequence,
-        _changes: usize,
-    ) -> Result<(), DeployError> {
-        Ok(())
-    }
+#[derive(Clone, Copy)]
+pub(crate) enum Observes {
+    Nothing,
+    /// What the managers know, so that no silent host is in the way.
+    Cluster,
+    /// Also the containers and volumes of the hosts.
+    Existing,
+    /// Also images, files and data.
+    Everything,
 }
 
 /// Everything that a command changes.
 #[derive(Debug)]
 pub struct Planned<Sequence> {
-    /// The steps that come first. Those of a dry run include the changes of hosts and ports.
+    /// The steps. Those of a dry run include the changes of hosts.
     pub plan: Plan,
-    /// The steps that follow, such as the batches of an upgrade.
+    /// The steps that each depend on the result of the one before, such as the batches of an upgrade.
     pub sequence: Sequence,
     /// The services that the sequence changes, by their names in the file.
     pub services: BTreeSet<String>,
@@ -164,8 +190,6 @@ pub struct Planned<Sequence> {
     pub outages: Vec<String>,
     /// The ports that services publish after the sequence, if it changes them.
     pub(crate) ports: BTreeMap<String, Ports>,
-    /// The rules of ports to open before the first step, and whether any close after the last one.
-    pub(super) port_rules: PortRules,
     /// Swarm services of any project whose routes must answer afterwards, by id.
     pub(crate) routes: BTreeSet<String>,
     /// The services that must serve afterwards even if no step changes them.
@@ -176,19 +200,85 @@ pub struct Planned<Sequence> {
     pub(crate) revision: Option<String>,
 }
 
-impl<Sequence> Planned<Sequence> {
-    pub fn new(plan: Plan, sequence: Sequence) -> Self {
+/// The sequence of any planner.
+pub(crate) type Sequence = Box<dyn Any + Send + Sync>;
+
+pub(super) fn typed<S: Any>(sequence: Sequence) -> S {
+    *sequence.downcast().expect("a command knows the type of its sequence")
+}
+
+type Work<'a> = dyn FnOnce(&'a Held, Sequence) -> BoxFuture<'a, Result<usize, DeployError>> + Send + Sync + 'a;
+type Report<'a> = dyn Fn(&Observation, usize) -> Result<(), DeployError> + Send + Sync + 'a;
+
+/// The answer of a planner.
+pub(crate) struct Change<'a> {
+    pub planned: Planned<Sequence>,
+    /// Runs the sequence after the steps on the engines, and returns the number of changes.
+    pub work: Option<Box<Work<'a>>>,
+    /// Only for a [`super::Planner`] from outside, whose `work` includes those steps.
+    pub runs_own_steps: bool,
+    /// Kills these replicas if a step has waited this long for them to stop.
+    pub kills: (Vec<&'a ObservedContainer>, Option<Duration>),
+    /// Gets the state and the number of changes, once they are verified and recorded.
+    pub report: Option<Box<Report<'a>>>,
+}
+
+impl<S: Any + Send + Sync> From<Planned<S>> for Change<'_> {
+    fn from(planned: Planned<S>) -> Self {
+        Change {
+            planned: planned.map(|sequence| Box::new(sequence) as Sequence),
+            work: None,
+            runs_own_steps: false,
+            kills: Default::default(),
+            report: None,
+        }
+    }
+}
+
+impl<S> Planned<S> {
+    pub fn new(plan: Plan, sequence: S) -> Self {
         Planned {
             plan,
             sequence,
             services: BTreeSet::new(),
             outages: Vec::new(),
             ports: BTreeMap::new(),
-            port_rules: PortRules::default(),
             routes: BTreeSet::new(),
             covered: BTreeSet::new(),
             taken: BTreeSet::new(),
             revision: None,
+        }
+    }
+
+    pub(crate) fn map<T>(self, change: impl FnOnce(S) -> T) -> Planned<T> {
+        let rest = self.with(());
+        rest.with(change(self.sequence))
+    }
+
+    /// Returns a copy with another sequence.
+    pub(super) fn with<T>(&self, sequence: T) -> Planned<T> {
+        Planned {
+            plan: self.plan.clone(),
+            sequence,
+            services: self.services.clone(),
+            outages: self.outages.clone(),
+            ports: self.ports.clone(),
+            routes: self.routes.clone(),
+            covered: self.covered.clone(),
+            taken: self.taken.clone(),
+            revision: self.revision.clone(),
+        }
+    }
+
+    /// Says how the sequence runs.
+    pub(crate) fn run_by<'a, Running>(self, work: impl FnOnce(&'a Held, S) -> Running + Send + Sync + 'a) -> Change<'a>
+    where
+        S: Any + Send + Sync,
+        Running: Future<Output = Result<usize, DeployError>> + Send + 'a,
+    {
+        Change {
+            work: Some(Box::new(|held, sequence| Box::pin(work(held, typed(sequence))))),
+            ..self.into()
         }
     }
 
@@ -216,10 +306,6 @@ impl<Sequence> Planned<Sequence> {
     }
 
     pub(super) fn changes_nothing(&self) -> bool {
-        self.plan.is_empty()
-            && self.plan.data_records.is_empty()
-            && self.services.is_empty()
-            && self.port_rules.is_empty()
-            && self.plan.cloud_volumes.is_empty()
+        self.plan.steps.is_empty() && self.plan.data_records.is_empty() && self.services.is_empty()
     }
 }

@@ -1,12 +1,11 @@
-//! The stages that decide what to do: observe and plan.
+//! The stages that make the plan for services: observe, plan and check.
 
-use std::borrow::Cow;
+use std::sync::Arc;
 
-use super::{Command, Hosts, Planned, Planner, Run};
+use super::planner::{Change, Observes, Sequence};
+use super::volume_changes::VolumeChanges;
+use super::{Planned, Run, address, dns_records, environments, monitored, port_rules};
 use crate::error::DeployError;
-use crate::pipeline::volume_changes::VolumeChanges;
-
-use super::port_rules::PortRules;
 use crate::session::Session;
 use crate::state::paused_for_save;
 use crate::steps::host_paths;
@@ -15,121 +14,138 @@ use hoist_plan::operations::cloud_volumes::relabel;
 use hoist_plan::swarm::trial;
 use hoist_plan::{Action, Note};
 
-impl Command<'_> {
-    pub(super) async fn observe(
-        self,
-        run: &mut Run<'_>,
-        planner: &impl Planner,
-        session: &Session,
-    ) -> Result<Observation, DeployError> {
-        let (events, engines) = (&self.operator.events, &session.pool.engines);
-        let observing = events.awaiting("each host to answer, or to count as down", planner.observe(session));
+impl<'a> Run<'a> {
+    pub(super) async fn observation(&self, session: &Session) -> Result<Observation, DeployError> {
+        match self.description.observes {
+            Observes::Nothing => Ok(Observation::default()),
+            Observes::Cluster => session.observe_cluster().await,
+            Observes::Existing => session.observe_existing().await,
+            Observes::Everything => session.observe().await,
+        }
+    }
+
+    /// Returns the project as it is once its Cinder volumes have had these changes.
+    pub(super) async fn observe(&mut self, session: &Session) -> Result<(Observation, VolumeChanges), DeployError> {
+        let (events, engines) = (&session.operator.events, &session.pool.engines);
+        let observing = events.awaiting("each host to answer, or to count as down", self.observation(session));
         let mut observed = events.phase("observe", observing).await?;
-        run.repairs.clear();
-        if let Some(foreseen) = &mut run.foreseen {
+        self.so_far.repairs.clear();
+        if let Some(foreseen) = &mut self.so_far.foreseen {
             foreseen.apply(session, &mut observed);
         }
-        let may_repair = !run.is_dry_run() && planner.locking().covers_project();
-        run.is_paused = may_repair && paused_for_save::affects(&observed, engines).await?;
-        if run.is_paused && !run.locks_late {
-            run.changes += paused_for_save::resume(engines, events).await?;
-            observed = events.phase("observe", planner.observe(session)).await?;
+        let may_repair = !self.is_dry_run() && self.description.locking.covers_project();
+        self.so_far.is_paused = may_repair && paused_for_save::affects(&observed, engines).await?;
+        if self.so_far.is_paused && self.held.is_some() {
+            self.so_far.changes += paused_for_save::resume(engines, events).await?;
+            observed = events.phase("observe", self.observation(session)).await?;
         }
-        Ok(observed)
-    }
-
-    /// Checks the hosts for the plan that will run or be shown.
-    pub(super) async fn check<P: Planner>(
-        self,
-        run: &mut Run<'_>,
-        planner: &P,
-        session: &Session,
-        observed: &Observation,
-        mut planned: Planned<P::Sequence>,
-    ) -> Result<Planned<P::Sequence>, DeployError> {
-        planned.plan = self
-            .operator
-            .events
-            .phase("check", session.check(observed, planned.plan))
-            .await?;
-        if let Some(intent) = planner.intent() {
-            let stale = session.stale_images(intent, observed, &planned.plan).await;
-            planned.plan.notes.extend(stale);
-            planned.plan.notes.extend(session.unknown_origins(observed).await);
-        }
-        if let Some(checked) = &run.checked {
-            planned.outages.retain(|own| !checked.outages.contains(own));
-            planned.routes.extend(checked.routes.clone());
-        }
-        if run.is_dry_run() {
-            Box::pin(super::address::show(planner, session, observed, &mut planned.plan)).await?;
-            super::dns::show(planner, session, observed, &mut planned.plan);
-            self.show_other_stages(run, session, observed, &mut planned).await?;
-        }
-        Ok(planned)
-    }
-
-    pub(super) async fn plan<P: Planner>(
-        self,
-        planner: &P,
-        session: &Session,
-        observed: &Observation,
-    ) -> Result<Planned<P::Sequence>, DeployError> {
-        let volumes = match planner.intent() {
-            Some(intent) => {
-                Box::pin(super::environments::check_sharing(session, observed, intent)).await?;
-                Box::pin(VolumeChanges::plan(session, observed, intent)).await?
-            }
-            None => VolumeChanges::default(),
+        let Some(intent) = self.description.intent else {
+            return Ok((observed, VolumeChanges::default()));
         };
-        let mut after_volumes = Cow::Borrowed(observed);
-        if !volumes.changes.is_empty()
-            && let Some(cluster) = &mut after_volumes.to_mut().cluster
-        {
+        Box::pin(environments::check_sharing(session, &observed, intent)).await?;
+        let volumes = Box::pin(VolumeChanges::plan(session, &observed, intent)).await?;
+        if let Some(cluster) = &mut observed.cluster {
             relabel(&mut cluster.nodes, &volumes.changes);
         }
-        let mut planned = planner.plan(session, &after_volumes).await?;
-        volumes.add_to(&mut planned, session, observed);
+        Ok((observed, volumes))
+    }
+
+    /// Asks the planner, and adds the steps for what its services need outside the cluster.
+    pub(super) async fn plan<'b>(
+        &self,
+        session: &'b Arc<Session>,
+        observed: &'b Observation,
+        volumes: VolumeChanges,
+    ) -> Result<Change<'b>, DeployError>
+    where
+        'a: 'b,
+    {
+        let planning = self.planner.plan(session, observed);
+        let mut change = session.operator.events.phase("plan", planning).await?;
+        let (planned, applies_file) = (&mut change.planned, self.host_options().is_some());
+        // A command without the lock may see the work of one that still runs.
+        let changes_definitions = self.description.changes_definitions && self.description.locking.covers_project();
+        if changes_definitions {
+            trial::remove_first(&mut planned.plan, observed);
+        }
+        volumes.add_to(planned, session, observed);
         for step in &planned.plan.steps {
             if let Action::SettleIngress { ingress } = &step.action {
                 planned.outages.extend_from_slice(&ingress.outages);
             }
         }
         planned.outages.dedup();
-        planned
-            .plan
-            .notes
-            .retain(|note| !planned.outages.contains(&note.message));
-        // A command without the lock may see the work of one that still runs.
-        if planner.locking().covers_project() && planner.changes_definitions() {
-            let applies_file = matches!(planner.hosts(self.project), Hosts::AsInFile(_));
-            trial::remove_first(&mut planned.plan, observed);
-            planned.port_rules =
-                PortRules::plan(session, observed, &planned.plan, &planned.ports, applies_file).await?;
+        (planned.plan.notes).retain(|note| !planned.outages.contains(&note.message));
+        let watched = monitored::pending(session, observed, self.description.intent, &planned.covered).await;
+        planned.services.extend(watched);
+        if changes_definitions || applies_file {
+            // A step may fail, or a sequence may change routes in a way that the plan does not know.
+            let has_changes = !planned.changes_nothing() || session.pool.changed > 0;
+            let balancer = Box::pin(address::plan(session, observed, &planned.plan, applies_file)).await?;
+            let records = Box::pin(dns_records::plan(session, observed, &mut planned.plan, applies_file)).await;
+            let following = balancer.into_iter().chain(records);
+            let is_due = |action: &Action| {
+                has_changes || !action.only_checks() || matches!(action, Action::SettleRecords { checks_all: true, .. })
+            };
+            planned.plan.put_last(following.filter(is_due));
         }
-        Ok(planned)
+        if changes_definitions {
+            Box::pin(port_rules::plan(
+                session,
+                observed,
+                &mut planned.plan,
+                &planned.ports,
+                applies_file,
+            ))
+            .await?;
+        }
+        Ok(change)
     }
 
-    /// Adds to the plan of a dry run what the real command does outside its steps.
-    async fn show_other_stages<Sequence>(
-        self,
-        run: &mut Run<'_>,
+    /// Returns whether the command has planned without the lock, and needs it after all.
+    pub(super) async fn has_put_off_the_lock(
+        &mut self,
+        session: &Session,
+        observed: &Observation,
+        planned: &Planned<Sequence>,
+    ) -> bool {
+        std::mem::take(&mut self.locks_late)
+            && !self.is_dry_run()
+            && (!planned.changes_nothing()
+                || self.so_far.is_paused
+                || planned.revision.is_some() && session.needs_revision(observed).await)
+    }
+
+    /// Checks the hosts for the plan. A dry run gets the plan for the hosts in front of it.
+    pub(super) async fn check(
+        &mut self,
         session: &Session,
         observed: &Observation,
         planned: &mut Planned<Sequence>,
     ) -> Result<(), DeployError> {
-        if let Some([removed, replaced]) = run.foreseen.as_ref().map(|own| &own.leaving) {
+        let checking = session.check(observed, std::mem::take(&mut planned.plan));
+        planned.plan = self.operator.events.phase("check", checking).await?;
+        if let Some(intent) = self.description.intent {
+            let stale = session.stale_images(intent, observed, &planned.plan).await;
+            planned.plan.notes.extend(stale);
+            planned.plan.notes.extend(session.unknown_origins(observed).await);
+        }
+        if let Some(checked) = &self.so_far.checked {
+            planned.outages.retain(|own| !checked.outages.contains(own));
+            planned.routes.extend(checked.routes.clone());
+        }
+        if let Some([removed, replaced]) = self.so_far.foreseen.as_ref().map(|own| &own.leaving) {
             planned.add_drains(session, observed, removed, true).await?;
             planned.add_drains(session, observed, replaced, false).await?;
         }
         let plan = &mut planned.plan;
-        plan.put_first(plan.cloud_volumes.iter().map(|one| one.shown().into()).collect());
-        planned.port_rules.show(plan);
-        plan.notes.extend(planned.outages.iter().cloned().map(Note::of));
-        if let Some(foreseen) = run.foreseen.take() {
-            host_paths::note_new_folders(self.project, plan, &session.pool.engines, observed).await?;
-            plan.put_first(foreseen.steps);
-            plan.notes.extend(foreseen.notes);
+        if self.is_dry_run() {
+            plan.notes.extend(planned.outages.iter().cloned().map(Note::of));
+        }
+        if let Some(foreseen) = self.so_far.foreseen.take() {
+            host_paths::note_new_folders(&self.project, plan, &session.pool.engines, observed).await?;
+            plan.put_first(foreseen.plan.steps);
+            plan.notes.extend(foreseen.plan.notes);
         }
         Ok(())
     }

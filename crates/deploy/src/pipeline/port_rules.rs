@@ -4,106 +4,77 @@
 use std::collections::BTreeMap;
 
 use crate::error::DeployError;
-use crate::hosts::resources;
+use crate::lock::held::Held;
+use crate::operator::Operator;
 use crate::pool::ports::{Ports, of_container, of_host_config, of_project, of_spec, usage};
 use crate::session::Session;
+use crate::steps::resources;
 use hoist_engine::{Observation, labels};
-use hoist_hosts::{PortUse, ResourceAction, ResourceChange};
+use hoist_hosts::{PortUse, Providers, ResourceAction};
 use hoist_plan::{Action, Plan, Step};
 
-/// The changes of rules that belong to a plan.
-#[derive(Debug, Default)]
-pub(super) struct PortRules {
-    changes: Vec<ResourceChange>,
-    /// The use of ports after the plan.
-    planned: PortUse,
-    /// Ports that the preparation of the hosts has opened.
-    of_file: Ports,
+/// Adds the steps that open and close ports. `changed` has the ports of services that a sequence changes. A command
+/// that `applies_file` keeps the ports of the whole file open.
+pub(super) async fn plan(
+    session: &Session,
+    observed: &Observation,
+    plan: &mut Plan,
+    changed: &BTreeMap<String, Ports>,
+    applies_file: bool,
+) -> Result<(), DeployError> {
+    let Some(providers) = session.providers.as_ref().filter(|all| all.filter_ports()) else {
+        return Ok(());
+    };
+    let mut own = after(observed, plan);
+    own.extend(changed.clone());
+    // The plan for hosts opens these.
+    let of_file = if applies_file {
+        of_project(&session.project)
+    } else {
+        Ports::new()
+    };
+    let mut ports = keeping(&of_file, usage(observed, own.into_values().flatten().collect()));
+    if session.pool.unobserved_hosts(observed).next().is_some() {
+        // The containers of these hosts may publish any port.
+        ports.kept = None;
+    }
+    let mut changes = Vec::new();
+    for provider in providers.all() {
+        changes.extend(provider.port_changes(&ports).await.map_err(DeployError::Provider)?);
+    }
+    let closed = Vec::from_iter(changes.extract_if(.., |one| one.change == ResourceAction::Remove));
+    ports.kept = None;
+    if !closed.is_empty() {
+        let ports = PortUse {
+            kept: Some(of_file),
+            ..ports.clone()
+        };
+        plan.put_last([Action::ClosePorts { ports, changes: closed }]);
+    }
+    if !changes.is_empty() {
+        plan.put_first(vec![Step::new(Action::OpenPorts { ports, changes }, "")]);
+    }
+    Ok(())
 }
 
-impl PortRules {
-    /// `changed` has the ports of services that change outside the plan. A command that
-    /// `applies_file` keeps the ports of the whole file open.
-    pub(super) async fn plan(
-        session: &Session,
-        observed: &Observation,
-        plan: &Plan,
-        changed: &BTreeMap<String, Ports>,
-        applies_file: bool,
-    ) -> Result<PortRules, DeployError> {
-        let mut rules = PortRules::default();
-        let Some(providers) = session.providers.as_ref().filter(|all| all.filter_ports()) else {
-            return Ok(rules);
-        };
-        let mut own = after(observed, plan);
-        own.extend(changed.clone());
-        if applies_file {
-            rules.of_file = of_project(&session.project);
-        }
-        rules.planned = rules.with_file(usage(observed, own.into_values().flatten().collect()));
-        if session.pool.unobserved_hosts(observed).next().is_some() {
-            // The containers of these hosts may publish any port.
-            rules.planned.kept = None;
-        }
-        for provider in providers.all() {
-            let changes = provider.port_changes(&rules.planned).await;
-            rules.changes.extend(changes.map_err(DeployError::Provider)?);
-        }
-        Ok(rules)
-    }
+fn keeping(kept: &Ports, mut ports: PortUse) -> PortUse {
+    ports.needed.retain(|port| !kept.contains(port));
+    ports.kept.get_or_insert_default().extend(kept.clone());
+    ports
+}
 
-    fn with_file(&self, mut ports: PortUse) -> PortUse {
-        ports.needed.retain(|port| !self.of_file.contains(port));
-        ports.kept.get_or_insert_default().extend(self.of_file.clone());
-        ports
-    }
-
-    pub(super) fn is_empty(&self) -> bool {
-        self.changes.is_empty()
-    }
-
-    fn with(&self, action: ResourceAction) -> impl Iterator<Item = &ResourceChange> {
-        self.changes.iter().filter(move |change| change.change == action)
-    }
-
-    /// Adds the changes to a plan that is only shown.
-    pub(super) fn show(&self, plan: &mut Plan) {
-        let step = |change: &ResourceChange, after| Step {
-            after,
-            ..change.clone().into()
-        };
-        plan.put_first(
-            self.with(ResourceAction::Create)
-                .map(|one| step(one, Vec::new()))
-                .collect(),
-        );
-        let all: Vec<usize> = (0..plan.steps.len()).collect();
-        (plan.steps).extend(self.with(ResourceAction::Remove).map(|one| step(one, all.clone())));
-    }
-
-    /// Opens the planned ports and closes none. Returns the number of changes.
-    pub(super) async fn open(&self, session: &Session) -> Result<usize, DeployError> {
-        let ports = PortUse {
-            kept: None,
-            ..self.planned.clone()
-        };
-        self.update(ResourceAction::Create, session, &ports).await
-    }
-
-    /// Closes the planned ports, unless something still has them. Returns the number of changes.
-    pub(super) async fn close(&self, session: &Session, observed: &Observation) -> Result<usize, DeployError> {
-        let mut ports = self.with_file(usage(observed, existing(observed).into_values().flatten().collect()));
-        ports.shared.clone_from(&self.planned.shared);
-
-        self.update(ResourceAction::Remove, session, &ports).await
-    }
-
-    async fn update(&self, action: ResourceAction, session: &Session, ports: &PortUse) -> Result<usize, DeployError> {
-        match (&session.providers, self.with(action).next()) {
-            (Some(providers), Some(_)) => resources::update_ports(&session.operator, providers, ports).await,
-            _ => Ok(0),
-        }
-    }
+/// Closes the ports that neither the step keeps nor anything has now. Returns the number of changes.
+pub(super) async fn close(
+    held: &Held,
+    operator: &Operator,
+    providers: &Providers,
+    planned: &PortUse,
+    observed: &Observation,
+) -> Result<usize, DeployError> {
+    let now = usage(observed, existing(observed).into_values().flatten().collect());
+    let mut ports = keeping(&planned.kept.clone().unwrap_or_default(), now);
+    ports.shared.clone_from(&planned.shared);
+    resources::update_ports(held, operator, providers, &ports).await
 }
 
 /// Returns the ports of the project's existing services and containers, by service name.

@@ -1,36 +1,39 @@
 //! The last stage, after a success or a failure. The lock stores a failed change for `history`.
 
+use super::Run;
+use super::planner::Change;
 use super::verify::Verified;
-use super::{Command, Planned, Planner, Run};
 use crate::error::{DeployError, StepError};
 use crate::event::Event;
 use crate::session::Session;
 use crate::steps::images::pruning;
 use hoist_plan::operations::revision::hooks;
 
-impl Command<'_> {
-    pub(super) async fn record<P: Planner>(
-        self,
-        run: &mut Run<'_>,
-        planner: &P,
+impl Run<'_> {
+    pub(super) async fn record(
+        &mut self,
         session: &Session,
-        planned: &Planned<P::Sequence>,
+        change: &Change<'_>,
         verified: Verified,
     ) -> Result<(), DeployError> {
-        let (project, operator, observed) = (self.project, self.operator, &verified.observed);
+        let (project, operator, observed) = (&*session.project, &session.operator, &verified.observed);
+        let (planned, run) = (&change.planned, &mut self.so_far);
         run.has_begun = false;
-        if let Some(words) = &planned.revision {
-            let keeping = session.keep_revision(words, observed, &verified.services, &planned.taken, run.changes);
+        if let Some((words, held)) = planned.revision.as_ref().zip(self.held) {
+            let keeping = session.keep_revision(held, words, observed, &verified.services, &planned.taken, run.changes);
             operator.events.phase("store the revision", keeping).await;
         }
-        let reported = planner.report(session, observed, &planned.sequence, run.changes);
+        let reported = change
+            .report
+            .as_ref()
+            .map_or(Ok(()), |report| report(observed, run.changes));
         session.report_addresses(verified.addresses);
-        if planner.reports_addresses() {
+        if self.description.reports_addresses {
             Box::pin(session.report_certificates(observed)).await;
         }
         reported?;
         if !run.failed_hosts.is_empty() {
-            return Err(self.with_failed_hosts(run, None));
+            return Err(self.with_failed_hosts(None));
         }
         if let Some(before) = run.images_before.as_ref().filter(|_| run.changes > 0) {
             before.mark_new(project, operator, &session.pool.engines).await;
@@ -44,20 +47,16 @@ impl Command<'_> {
                 command,
                 project: project.name.clone(),
                 changes: run.changes + session.pool.changed,
-                took: run.started.map(|own| own.elapsed()).unwrap_or_default(),
+                took: self.started.elapsed(),
             });
         }
         Ok(())
     }
 
     /// Reports what still serves and how to go back. Returns the error of the command.
-    pub(super) async fn record_failure(
-        self,
-        run: &mut Run<'_>,
-        planner: &impl Planner,
-        error: DeployError,
-    ) -> DeployError {
-        if let (DeployError::Steps { failed, .. }, true) = (&error, planner.may_roll_back()) {
+    pub(super) async fn record_failure(&mut self, error: DeployError) -> DeployError {
+        let run = &self.so_far;
+        if let (DeployError::Steps { failed, .. }, true) = (&error, self.description.may_roll_back) {
             let rolled_back = failed.iter().filter_map(|step| match &step.error {
                 StepError::RolledBack { service, .. }
                 | StepError::FailsRequests { service, .. }
@@ -72,33 +71,33 @@ impl Command<'_> {
             let has_failed = matches!(error, DeployError::Steps { .. } | DeployError::UpgradeStopped { .. });
             if run.has_begun
                 && run.waits
-                && (planner.reports_addresses() || planner.may_roll_back())
+                && (self.description.reports_addresses || self.description.may_roll_back)
                 && has_failed
                 && let Ok(observed) = session.observe().await
             {
                 session.report_answering(session.probe_addresses(&observed).await);
-                if matches!(error, DeployError::Steps { .. }) && planner.may_roll_back() {
+                if matches!(error, DeployError::Steps { .. }) && self.description.may_roll_back {
                     session.name_the_way_back(&observed).await;
                 }
             }
             if let Some(before) = &run.images_before {
                 before
-                    .mark_new(self.project, self.operator, &session.pool.engines)
+                    .mark_new(&self.project, &self.operator, &session.pool.engines)
                     .await;
             }
         }
         match error {
             DeployError::Interrupted { .. } => error,
             // Failed hosts are the likely cause, so they come first.
-            _ if !run.failed_hosts.is_empty() => self.with_failed_hosts(run, Some(error)),
+            _ if !run.failed_hosts.is_empty() => self.with_failed_hosts(Some(error)),
             _ => error,
         }
     }
 
-    fn with_failed_hosts(self, run: &mut Run<'_>, then: Option<DeployError>) -> DeployError {
+    fn with_failed_hosts(&mut self, then: Option<DeployError>) -> DeployError {
         DeployError::Hosts {
-            failed: std::mem::take(&mut run.failed_hosts),
-            total: run.host_count,
+            failed: std::mem::take(&mut self.so_far.failed_hosts),
+            total: self.so_far.host_count,
             then: then.map(Box::new),
         }
     }

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use futures_util::future::join_all;
 
-use super::{Command, Planned, Planner, Run};
+use super::planner::Sequence;
+use super::{Planned, Run};
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::ServiceProgress;
 use crate::session::Session;
@@ -29,20 +30,18 @@ pub(super) fn waits(intent: Option<&Intent>, observed: &Observation) -> bool {
     !intent.is_some_and(|intent| intent.has(|options| options.no_start) || intent.detaches(observed))
 }
 
-impl Command<'_> {
-    pub(super) async fn verify<P: Planner>(
-        self,
-        run: &Run<'_>,
-        planner: &P,
+impl Run<'_> {
+    pub(super) async fn verify(
+        &self,
         session: &Session,
-        planned: &Planned<P::Sequence>,
+        planned: &Planned<Sequence>,
         mut observed: Observation,
     ) -> Result<Verified, DeployError> {
         let (events, context) = (&self.operator.events, session.step_context());
         let mut services = planned.touched();
         let mut addresses = Vec::new();
-        if run.waits {
-            if planner.reports_addresses() {
+        if self.so_far.waits {
+            if self.description.reports_addresses {
                 Box::pin(super::address::verify(session, &observed)).await?;
                 observed = Box::pin(session.await_certificates(observed)).await?;
             }
@@ -58,7 +57,7 @@ impl Command<'_> {
             // The change is complete, so an interruption must not keep it from being recorded.
             let _interrupted = context.unless_interrupted(pulling).await;
         }
-        if run.waits && planner.reports_addresses() {
+        if self.so_far.waits && self.description.reports_addresses {
             addresses = events
                 .phase("probe addresses", session.probe_addresses(&observed))
                 .await;

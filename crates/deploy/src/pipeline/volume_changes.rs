@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::error::DeployError;
 use crate::hosts::cloud_volumes::{PoolVolumes, refusal, tolerate_pending_stop};
+use crate::lock::held::Held;
 use crate::operator::Operator;
 use crate::pipeline::Planned;
 use crate::pool::PoolSurvey;
@@ -12,7 +13,7 @@ use hoist_compose::model::{Project, Volume, cinder};
 use hoist_engine::Observation;
 use hoist_plan::backups::continuity;
 use hoist_plan::operations::cloud_volumes::{VolumeChange, VolumePlanner, constraints, named_in, of_node};
-use hoist_plan::{Intent, Note};
+use hoist_plan::{Action, Intent, Note, Step};
 
 /// The changes that come before the steps of a plan.
 #[derive(Debug, Default)]
@@ -159,16 +160,19 @@ impl VolumeChanges {
             }
         }
         planned.plan.notes.extend(self.notes.drain(..).map(Note::of));
-        planned.plan.cloud_volumes.extend(self.changes);
+        if !self.changes.is_empty() {
+            planned.plan.cloud_volumes.clone_from(&self.changes);
+            (planned.plan).put_first(vec![Step::new(
+                Action::ChangeCloudVolumes { changes: self.changes },
+                "",
+            )]);
+        }
     }
 }
 
 /// Returns the number of changes.
-pub async fn apply(session: &Session, changes: &[VolumeChange]) -> Result<usize, DeployError> {
-    if changes.is_empty() {
-        return Ok(0);
-    }
-    let applied = Box::pin(survey(session).await?.apply(changes)).await;
+pub async fn apply(held: &Held, session: &Session, changes: &[VolumeChange]) -> Result<usize, DeployError> {
+    let applied = Box::pin(survey(session).await?.apply(held, changes)).await;
     tolerate_pending_stop(&session.operator, applied.map(|()| changes.len()))
 }
 

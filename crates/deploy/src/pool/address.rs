@@ -1,4 +1,4 @@
-//! Keeps the one address of a pool consistent with the file and the hosts: `docs/manual/address.md`.
+//! Compares the one address of a pool with the file and the hosts: `docs/manual/address.md`.
 //!
 //! Labels of the nodes have the address, so that commands show it without a login or a call to the cloud.
 
@@ -9,15 +9,14 @@ use std::collections::BTreeSet;
 
 use crate::error::DeployError;
 use crate::operator::Operator;
-use crate::state::format;
+use crate::pool::PoolSurvey;
 use hoist_compose::Project;
 use hoist_compose::model::PoolAddress;
 use hoist_engine::labels::{self, ADDRESS, BALANCER, VRRP};
-use hoist_engine::nodes::NodeChange;
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::{Engine, EngineError, Engines};
+use hoist_engine::{Engine, EngineError};
 use hoist_hosts::openstack::balancer::Targets;
-use hoist_hosts::{Host, HostError, Providers};
+use hoist_hosts::{Host, HostError};
 use hoist_plan::ingress::NAME;
 pub use hoist_plan::ingress::address::of;
 
@@ -62,79 +61,15 @@ pub(crate) async fn check(
     }
 }
 
-/// Gives `hosts` and their nodes the address of the file. Returns how many hosts have changed. `nodes` are those
-/// last listed, and are brought up to date.
-pub(crate) async fn update(
-    project: &Project,
-    operator: &Operator,
-    providers: &Providers,
-    hosts: &[Host],
-    nodes: &mut Vec<ObservedNode>,
-    engines: &Engines,
-) -> Result<usize, DeployError> {
-    let wanted = &project.pool.ingress.address;
-    let is_idle = matches!(wanted, PoolAddress::Unset | PoolAddress::None) && of(nodes).is_none();
-    let Some(manager) = engines.manager.as_ref().filter(|_| !is_idle) else {
-        return Ok(0);
+/// Returns whether the labels of the nodes differ from the file's load balancer, or name an address that it lacks.
+pub(crate) async fn has_old_labels(project: &Project, survey: &PoolSurvey) -> Result<bool, DeployError> {
+    let (PoolAddress::Balancer(own), Some(cloud)) = (&project.pool.ingress.address, survey.providers.cloud()) else {
+        return Ok(project.pool.ingress.address == PoolAddress::None && of(&survey.nodes).is_some());
     };
-    *nodes = manager.nodes().await?;
-    let mut changed = 0;
-    match (wanted, providers.cloud()) {
-        (PoolAddress::Virtual(address), _) => {
-            changed = members::update(*address, project, operator, manager, hosts, nodes).await?
-        }
-        (PoolAddress::Balancer(own), Some(cloud)) => {
-            let state = cloud.balancer_state(&BTreeSet::new()).await;
-            let (address, outage) = state.map_err(|error| DeployError::Provider(error.into()))?;
-            if address.is_none() {
-                return Err(error(
-                    &own.floating_ip,
-                    outage.unwrap_or_default(),
-                    "run the same command again",
-                ));
-            }
-            for node in nodes.iter_mut() {
-                label(manager, node, [address.clone(), None, Some(own.subnet.to_string())]).await?;
-            }
-        }
-        _ => {
-            check(project, operator, hosts, nodes).await?;
-            for node in nodes.iter_mut() {
-                if node.labels.contains_key(VRRP) {
-                    let Some(host) = members::host_of(hosts, node) else {
-                        continue;
-                    };
-                    members::release(host, std::slice::from_ref(node), operator)
-                        .await
-                        .map_err(DeployError::Cluster)?;
-                    changed += 1;
-                }
-                label(manager, node, [None, None, None]).await?;
-            }
-        }
-    }
-    Ok(changed)
-}
-
-/// Sets or removes [`ADDRESS`], [`VRRP`] and [`BALANCER`].
-async fn label(manager: &Engine, node: &mut ObservedNode, values: [Option<String>; 3]) -> Result<(), EngineError> {
-    let (before, mut change) = (node.labels.clone(), NodeChange::default());
-    for (name, value) in [ADDRESS, VRRP, BALANCER].into_iter().zip(values) {
-        match value {
-            Some(value) => drop(change.set_labels.insert(name.to_owned(), value)),
-            None => change
-                .remove_labels
-                .extend(node.labels.remove_entry(name).map(|(name, _)| name)),
-        }
-    }
-    if change.set_labels.contains_key(ADDRESS) && !before.contains_key(ADDRESS) {
-        format::raise(manager, format::WITH_ADDRESS).await?;
-    }
-    node.labels.extend(change.set_labels.clone());
-    if node.labels != before {
-        manager.change_node(&node.id, &change).await?;
-    }
-    Ok(())
+    let state = cloud.balancer_state(&BTreeSet::new()).await;
+    let (address, _) = state.map_err(|error| DeployError::Provider(error.into()))?;
+    let wanted = [address.as_ref(), Some(&own.subnet.to_string())].map(|value| value.cloned());
+    Ok((survey.nodes.iter()).any(|node| [ADDRESS, BALANCER].map(|name| node.labels.get(name).cloned()) != wanted))
 }
 
 /// Returns the ports on which the ingress listens.

@@ -1,18 +1,17 @@
-//! Checks that hosts can protect their traffic as the file requires, and replaces exposed SSH host
-//! keys.
+//! Checks that hosts can protect their traffic as the file requires, and finds exposed SSH host keys.
 
 use futures_util::future::try_join_all;
 
-use crate::error::{DeployError, HostFailureCause};
+use crate::error::DeployError;
 use crate::event::HostProgress;
 use crate::operator::Operator;
 use crate::pool::address;
 use crate::pool::firewall::{self, DesiredRules};
 use hoist_base::difference::Reason;
-use hoist_bootstrap::{BootstrapError, SshSession, esp, first_boot, host_key};
+use hoist_bootstrap::{BootstrapError, SshSession, esp, first_boot};
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
-use hoist_hosts::{Host, HostKey, HostRequest, ProviderKind, Providers};
+use hoist_hosts::{Host, HostRequest, ProviderKind, Providers};
 use hoist_plan::resources::encryption::hosts_without_esp;
 
 /// Adds the `hosts` whose protection is outdated to those that need a bootstrap.
@@ -78,32 +77,7 @@ pub(crate) async fn check(
     checked.map(drop).map_err(DeployError::Cluster)
 }
 
-/// Replaces an exposed host key and checks the kernel, before the host gets any secret. Returns the
-/// host with its current key.
-pub(crate) async fn before_bootstrap(
-    project: &Project,
-    operator: &Operator,
-    providers: &Providers,
-    mut host: Host,
-) -> Result<Host, HostFailureCause> {
-    let provider = providers.of_host(&host)?;
-    if let Some(exposed) = provider.exposed_host_key(&host) {
-        let session = connect(&host, operator).await?;
-        let next = host_key::prepare(&session, &exposed).await?;
-        // Both keys are valid meanwhile, so an interruption locks no one out.
-        provider.pin_host_keys(&host, &exposed, &next).await?;
-        host_key::activate(&session, &exposed).await?;
-        host.login.host_key = HostKey::Pinned(next.clone());
-        connect(&host, operator).await?;
-        provider.pin_host_keys(&host, &next, &next).await?;
-    }
-    if project.pool.encrypt == Some(true) {
-        esp::check(&connect(&host, operator).await?).await?;
-    }
-    Ok(host)
-}
-
-async fn connect(host: &Host, operator: &Operator) -> Result<SshSession, BootstrapError> {
+pub(crate) async fn connect(host: &Host, operator: &Operator) -> Result<SshSession, BootstrapError> {
     let report = |progress| operator.report_host(&host.name, HostProgress::Bootstrap(progress));
     first_boot::connect(host, &operator.runtime, operator.ssh_timeout, &report).await
 }

@@ -7,10 +7,10 @@ use tracing::Instrument;
 use crate::error::DeployError;
 use crate::event::Event;
 use crate::operator::Operator;
+use hoist_bootstrap::BootstrapError;
 use hoist_bootstrap::pki::{self, CertificateStore, HostLogin, HostTrust, NodeTrust, Trust, TrustError};
-use hoist_bootstrap::{self as bootstrap, BootstrapError};
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::{Engine, Quorum, labels};
+use hoist_engine::{Quorum, labels};
 use hoist_hosts::Host;
 
 /// Commands warn this long before the CA expires, or a certificate that they cannot renew.
@@ -67,15 +67,6 @@ impl HostSessions {
         }
         self.failed.iter().for_each(|error| warn(operator, error));
         Ok(self)
-    }
-
-    /// Gives the current record to the hosts that were prepared before.
-    pub async fn publish(&self, store: &CertificateStore, operator: &Operator) -> Result<(), DeployError> {
-        let prepared = self.open.iter().filter(|login| login.report.has_files);
-        let outcomes = join_all(prepared.map(|login| login.publish(store, operator.adopt))).await;
-        outcomes
-            .into_iter()
-            .try_for_each(|outcome| outcome.map_err(DeployError::Cluster))
     }
 }
 
@@ -149,10 +140,8 @@ pub(crate) fn check(
     }
 }
 
-/// Signs further certificates for the operators if they are due, and warns about other upcoming
-/// expiries.
-pub(crate) async fn maintain(
-    hosts: &[Host],
+/// Warns about certificates that expire soon, and that this machine does not renew.
+pub(crate) fn warn_of_expiries(
     nodes: &[ObservedNode],
     store: &CertificateStore,
     operator: &Operator,
@@ -179,42 +168,7 @@ pub(crate) async fn maintain(
             "hoist up",
         );
     }
-    if trust.must_sign_ahead() {
-        let signed = async {
-            let logins = HostSessions::refresh(hosts, store, operator)
-                .await?
-                .require_one(operator)?;
-            store.update(|_| ()).map_err(of_pool(store.pool()))?;
-            logins.publish(store, operator).await
-        };
-        if let Err(error) = signed.await {
-            report_progress(
-                format!("the certificates of the operators were not renewed: {error}"),
-                "hoist up",
-            );
-        }
-    }
     Ok(())
-}
-
-/// Makes a machine that outlives its removal leave the cluster, and deletes the pool key there.
-pub(crate) async fn leave_pool(host: &Host, engine: &Engine, operator: &Operator) -> Result<(), BootstrapError> {
-    bootstrap::leave(host, engine, &operator.runtime).await?;
-    delete_pool_key(host, operator).await;
-    Ok(())
-}
-
-/// Deletes the pool key on a machine, or warns that it stays.
-pub(crate) async fn delete_pool_key(host: &Host, operator: &Operator) {
-    if let Err(error) = pki::release(host, &operator.runtime).await {
-        warn_of_pool_key(operator, error.to_string());
-    }
-}
-
-pub(crate) fn warn_of_pool_key(operator: &Operator, message: String) {
-    operator
-        .events
-        .warn_with(message, "delete /etc/hoist/pool-key on the machine");
 }
 
 pub(crate) fn warn(operator: &Operator, error: &BootstrapError) {

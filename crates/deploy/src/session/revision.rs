@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use super::Session;
 use crate::error::DeployError;
+use crate::lock::held::Held;
 use crate::state::format;
 use crate::state::revisions::{KEPT, Revisions};
 use hoist_compose::Service;
 use hoist_engine::Observation;
-use hoist_engine::error::cause_chain;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::observation::ObservedNode;
 use hoist_plan::operations::in_service;
 use hoist_plan::operations::revision::{self, Revision, encrypted};
@@ -22,6 +23,7 @@ impl Session {
     /// before its revision.
     pub(crate) async fn keep_revision(
         &self,
+        _: &Held,
         command: &str,
         observed: &Observation,
         verified: &BTreeSet<String>,
@@ -31,23 +33,34 @@ impl Session {
         let keep = async {
             let revisions = self.revisions();
             if changes == 0 {
-                let last = revisions.last(observed).await;
-                let is_stored = matches!(&last, Ok(Some(last)) if last.applied.services == revision::running(observed)
-                    && self.has_origins_of(last, observed));
-                if is_stored && observed.revisions.len() <= KEPT {
-                    return Ok(());
-                }
-                // This command may hold no lock, so nothing has checked the format yet.
-                format::check(&self.operator.state, &self.pool.engines).await?;
-                last?;
-                if is_stored {
+                let last = revisions.last(observed).await?;
+                match last.is_some_and(|last| self.describes(&last, observed)) {
+                    true if observed.revisions.len() <= KEPT => return Ok(()),
                     // An interrupted command has left too many.
-                    return revisions.drop_old(revisions.all().await?).await;
+                    true => return revisions.drop_old(revisions.all().await?).await,
+                    false => {}
                 }
             }
             self.try_to_keep(command, observed, verified, taken).await
         };
         self.warn_if_not_stored(keep.await);
+    }
+
+    /// Returns whether [`Self::keep_revision`] has something to do for a command without changes.
+    pub(crate) async fn needs_revision(&self, observed: &Observation) -> bool {
+        let last = self.revisions().last(observed).await.logged().flatten();
+        if observed.revisions.len() <= KEPT && last.is_some_and(|last| self.describes(&last, observed)) {
+            return false;
+        }
+        // The lock would refuse a newer format, but the services are as they should be.
+        let known = format::check(&self.operator.state, &self.pool.engines).await;
+        let is_known = known.is_ok();
+        self.warn_if_not_stored(known);
+        is_known
+    }
+
+    fn describes(&self, last: &Revision, observed: &Observation) -> bool {
+        last.applied.services == revision::running(observed) && self.has_origins_of(last, observed)
     }
 
     /// The same images can become promoted ones, and the same values encrypted ones.

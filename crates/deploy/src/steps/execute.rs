@@ -1,4 +1,4 @@
-//! Executes the steps of a plan. Each step starts as soon as its dependencies are done.
+//! Executes the steps of a plan on engines. Each step starts as soon as its dependencies are done.
 //!
 //! If a step fails, only the steps that depend on it are skipped. After an interruption, running
 //! steps may finish and no new ones start. The limit of `--parallel` does not count steps that only
@@ -16,10 +16,11 @@ use super::remove_resource::{self, remove_when_unused};
 use super::{containers, dependencies, host_paths, images, ingress, networks, replace_containers, services, trial};
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::{ContainerProgress, Event, ResourceKind, ResourceProgress, ServiceProgress};
+use crate::lock::held::Held;
 use crate::step_context::StepContext;
 use crate::steps::bind_copies;
 use hoist_plan::resources::project_files;
-use hoist_plan::{Action, ObjectKind, Plan, Step};
+use hoist_plan::{Action, ObjectKind, Plan, Step, Turn};
 
 /// Reports the notes of the plan and executes its steps. Returns the number of changes.
 ///
@@ -29,34 +30,56 @@ use hoist_plan::{Action, ObjectKind, Plan, Step};
 /// - [`DeployError::Steps`] with each failure and the steps that were skipped because of it.
 /// - [`DeployError::Interrupted`] if the operator interrupts.
 pub fn execute<'a>(plan: &'a Plan, context: &'a StepContext) -> BoxFuture<'a, Result<usize, DeployError>> {
+    Box::pin(whole(Held::WAIVED, plan, context))
+}
+
+/// Does the same as [`execute`] under the lock, for a plan that has only steps on engines.
+pub(crate) async fn whole(held: &Held, plan: &Plan, context: &StepContext) -> Result<usize, DeployError> {
+    begin(held, plan, context).await?;
+    run(held, plan, context).await
+}
+
+/// Reports the notes of a plan, its differences, and what needs no change.
+pub(crate) fn announce(plan: &Plan, context: &StepContext) {
+    for note in &plan.notes {
+        context.events.emit(Event::Note {
+            message: note.message.clone(),
+            place: note.place.clone(),
+        });
+    }
+    for step in plan.steps.iter().filter(|step| !step.reason.differences.is_empty()) {
+        context.events.emit(Event::Differences {
+            subject: subject(&step.action),
+            differences: step.reason.differences.clone(),
+        });
+    }
+    for service in &plan.unchanged {
+        context.report_progress(service, ServiceProgress::UpToDate);
+    }
+    for (name, host) in &plan.running {
+        context.events.container(name, host, ContainerProgress::Running);
+    }
+}
+
+/// Announces a plan, and provides the paths and records that its first step needs.
+pub(crate) async fn begin(_: &Held, plan: &Plan, context: &StepContext) -> Result<(), DeployError> {
+    announce(plan, context);
+    host_paths::prepare(plan, context).await?;
+    for record in &plan.data_records {
+        context.manager()?.store_data_record(record).await?;
+    }
+    Ok(())
+}
+
+/// Runs the steps of [`Turn::Engines`].
+pub(crate) fn run<'a>(_: &Held, plan: &'a Plan, context: &'a StepContext) -> BoxFuture<'a, Result<usize, DeployError>> {
     Box::pin(async move {
-        for note in &plan.notes {
-            context.events.emit(Event::Note {
-                message: note.message.clone(),
-                place: note.place.clone(),
-            });
-        }
-        for step in plan.steps.iter().filter(|step| !step.reason.differences.is_empty()) {
-            context.events.emit(Event::Differences {
-                subject: subject(&step.action),
-                differences: step.reason.differences.clone(),
-            });
-        }
-        host_paths::prepare(plan, context).await?;
-        for record in &plan.data_records {
-            context.manager()?.store_data_record(record).await?;
-        }
-        for service in &plan.unchanged {
-            context.report_progress(service, ServiceProgress::UpToDate);
-        }
-        for (name, host) in &plan.running {
-            context.events.container(name, host, ContainerProgress::Running);
-        }
+        let is_own = |action: &Action| action.turn() == Turn::Engines;
         let is_optional = |index: usize, before: usize| {
             optional_dependency(context, &plan.steps[index].action, &plan.steps[before].action).is_some()
         };
-        let mut waiting: BTreeSet<usize> = (0..plan.steps.len()).collect();
-        let mut done: BTreeSet<usize> = BTreeSet::new();
+        let (mut waiting, mut done): (BTreeSet<_>, BTreeSet<_>) =
+            (0..plan.steps.len()).partition(|index| is_own(&plan.steps[*index].action));
         let mut failed: Vec<StepFailure> = Vec::new();
         let mut failed_steps = Vec::new();
         let mut lost: BTreeSet<usize> = BTreeSet::new();
@@ -168,7 +191,7 @@ pub fn execute<'a>(plan: &'a Plan, context: &'a StepContext) -> BoxFuture<'a, Re
             unfinished.dedup();
             return Err(DeployError::Interrupted { unfinished });
         }
-        Ok(plan.changes())
+        Ok(plan.changes_of(is_own))
     })
 }
 
@@ -199,14 +222,6 @@ async fn carry_out(Step { action, reason, .. }: Step, context: &StepContext) -> 
         });
     };
     match action {
-        // `make_ready` changes the hosts before services are planned.
-        Action::CreateHost { .. }
-        | Action::StartHost { .. }
-        | Action::BootstrapHost { .. }
-        | Action::RemoveHost { .. }
-        | Action::ReplaceHost { .. }
-        | Action::ChangeManagers { .. }
-        | Action::ChangeResource { .. } => Ok(()),
         Action::BuildImage { image, service } => images::build(context, &image, &service).await,
         Action::ProvideImage { image, service, hosts } => {
             super::images::from_hosts::provide(context, &image, &service, &hosts).await
@@ -365,6 +380,7 @@ async fn carry_out(Step { action, reason, .. }: Step, context: &StepContext) -> 
             resource(resource_kind(kind), &name, ResourceProgress::Removed);
             Ok(())
         }
+        _ => unreachable!("the steps of other turns do not wait here"),
     }
 }
 
@@ -457,13 +473,6 @@ pub(crate) fn subject(action: &Action) -> String {
         return format!("service `{service}`");
     }
     match action {
-        Action::CreateHost { host, .. }
-        | Action::StartHost { host }
-        | Action::BootstrapHost { host }
-        | Action::RemoveHost { host }
-        | Action::ReplaceHost { host, .. } => {
-            format!("host `{host}`")
-        }
         Action::BuildImage { image, .. } | Action::ProvideImage { image, .. } => format!("image `{image}`"),
         Action::CreateNetwork { network } => format!("network `{}`", network.name),
         Action::SettleRegistryMirror { .. } => "the registry mirror".to_owned(),

@@ -19,6 +19,10 @@ use crate::transport::connection::Engine;
 
 /// Older versions would restart hosts that are in DNS, and take the keys from the controller.
 pub const FORMAT: u32 = 9;
+/// The format of a pool whose marks are below `_hoist.ZONE`. Older versions would take its records for those of others.
+pub const MARKS_FORMAT: u32 = 11;
+/// The most addresses of a name. Designate allows 20 in a set, and new ones may come before the old ones go.
+const MOST_ADDRESSES: usize = 10;
 /// The seconds for which resolvers keep a record. Cloudflare allows no less.
 pub const TTL: u32 = 60;
 
@@ -203,11 +207,13 @@ impl Dns {
                 && !node.labels.contains_key(labels::UPDATING)
                 && self.leaving.get(&node.id) < Some(&now)
         };
-        nodes
-            .iter()
-            .filter(stays)
-            .filter_map(|node| *self.addresses.get(&node.id)?)
-            .collect()
+        let all = BTreeSet::from_iter(
+            nodes
+                .iter()
+                .filter(stays)
+                .filter_map(|node| *self.addresses.get(&node.id)?),
+        );
+        all.into_iter().take(MOST_ADDRESSES).collect()
     }
 }
 

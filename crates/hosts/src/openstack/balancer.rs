@@ -1,24 +1,28 @@
 //! Manages the pool's load balancer in Octavia: `docs/manual/address.md`.
 //!
-//! `frame` has what the file decides, and changes with the hosts' other resources. `listeners` has what follows
-//! the cluster. Each is one pass that compares and changes, and that only lists its changes for a plan.
+//! `frame` plans what the file decides, which changes with the hosts' other resources. `listeners` plans what follows
+//! the cluster. Neither makes a call: `calls` observes for them, and sends their changes.
 
+mod calls;
+mod draft;
 mod frame;
 mod listeners;
-mod pass;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+
+use serde_json::Value;
 
 use super::change::CloudAction;
-use super::cloud_spec::CloudSpec;
 use super::difference::{CloudDifference, UNUSED};
-use super::observed::{NeutronFloatingIp, ObservedCloud};
-use super::resource_creator::{FLOATING_IP, ResourceCreator};
+use super::observed::{NeutronFloatingIp, NeutronPort, ObservedCloud};
+use super::resource_creator::{FLOATING_IP, PORT};
 use super::{CloudError, OpenstackProvider, mark, survey};
-use crate::resources::NO_HOSTS;
 use crate::{OnChange, ResourceChange};
+use calls::Octavia;
+use draft::{BalancerChange, Draft, FLAVOR, LISTENER, OVN, PROVIDER, has_failed, text};
+use frame::{ObservedFrame, refusal};
 use hoist_compose::model::PoolAddress;
-use pass::{LISTENER, Pass, text};
 
 /// Where the balancer sends connections.
 #[derive(Debug, Default)]
@@ -30,20 +34,54 @@ pub struct Targets {
     pub applies_file: bool,
 }
 
+/// The hosts as the monitors of the balancer see them.
+#[derive(Debug, Default)]
+pub struct Backends {
+    /// They get connections at every port.
+    pub online: BTreeSet<String>,
+    /// They may get connections at some port.
+    pub in_use: BTreeSet<String>,
+    /// They should get connections, but fail the monitor at some port.
+    pub failing: BTreeSet<String>,
+    /// With OVN, the addresses from which its monitors connect.
+    pub monitors: Option<Vec<Ipv4Addr>>,
+}
+
+pub(super) fn shown(changes: &[BalancerChange]) -> Vec<ResourceChange> {
+    changes.iter().map(|change| change.shown.clone()).collect()
+}
+
 /// Each method fails if the cloud refuses a call or does not answer.
 impl OpenstackProvider {
-    async fn pass<'a>(&'a self, done: Option<OnChange<'a>>) -> Result<Pass<'a>, CloudError> {
-        Ok(Pass::new(self.creator().await?, &self.cloud_spec, done))
+    pub(super) async fn octavia(&self) -> Result<Octavia<'_>, CloudError> {
+        Ok(Octavia {
+            creator: self.creator().await?,
+            cloud_spec: &self.cloud_spec,
+        })
     }
 
-    async fn frame<'a>(&'a self, cloud: &ObservedCloud, done: Option<OnChange<'a>>) -> Result<Pass<'a>, CloudError> {
-        let mut pass = self.pass(done).await?;
+    async fn frame(&self, cloud: &ObservedCloud, foresees: bool) -> Result<Draft<'_>, CloudError> {
+        let (octavia, mut draft) = (self.octavia().await?, Draft::new(&self.cloud_spec));
         match &self.cloud_spec.address {
-            PoolAddress::Balancer(wanted) => pass.frame(wanted, cloud).await?,
-            PoolAddress::None => pass.remove_frame(cloud, UNUSED).await?,
+            PoolAddress::Balancer(_) if !octavia.exists() => {
+                return Err(refusal(
+                    "the cloud has no Octavia in this region, which `x-pool.address` needs".into(),
+                    "remove `address`, and give the site's name a DNS record for each host",
+                ));
+            }
+            PoolAddress::Balancer(wanted) => {
+                let mut observed = ObservedFrame::default();
+                (observed.balancers, observed.providers) =
+                    tokio::try_join!(octavia.balancers(), octavia.list(PROVIDER, PROVIDER.many))?;
+                if wanted.flavor.is_some() {
+                    observed.flavors = octavia.list(FLAVOR, FLAVOR.many).await?;
+                }
+                draft.frame(wanted, &observed, cloud, foresees)?;
+            }
+            PoolAddress::None => draft.changes = self.balancer_removal(cloud, UNUSED).await?,
             PoolAddress::Unset | PoolAddress::Virtual(_) => {}
         }
-        Ok(pass)
+        Ok(draft)
     }
 
     pub(super) async fn plan_balancer(
@@ -51,24 +89,48 @@ impl OpenstackProvider {
         cloud: &ObservedCloud,
         others: &CloudDifference,
     ) -> Result<Vec<ResourceChange>, CloudError> {
-        let pass = self.frame(cloud, None).await?;
+        let draft = self.frame(cloud, true).await?;
         let leaves_router = others
             .shared
             .iter()
             .any(|one| matches!(one.action, CloudAction::DisconnectRouter { .. }));
-        if leaves_router && !pass.balancer.is_null() {
-            return Err(CloudError::Configuration {
-                message: "`network.router` cannot change while the pool has a load balancer".into(),
-                hint: "keep the router; or first name the balancer's address as its `floating_ip`, so that it stays, \
-                    and then apply `address: false`"
-                    .into(),
-            });
+        if leaves_router && !draft.balancer.is_null() {
+            return Err(refusal(
+                "`network.router` cannot change while the pool has a load balancer".into(),
+                "keep the router; or first name the balancer's address as its `floating_ip`, so that it stays, \
+                    and then apply `address: false`",
+            ));
         }
-        Ok(pass.changes)
+        Ok(shown(&draft.changes))
     }
 
+    /// Plans again for the network that exists by now, and once more for the provider that a new balancer has got.
     pub(super) async fn update_balancer(&self, done: OnChange<'_>) -> Result<(), CloudError> {
-        self.frame(&self.observe().await?, Some(done)).await.map(drop)
+        for _ in 0..2 {
+            let changes = self.frame(&self.observe().await?, false).await?.changes;
+            self.octavia().await?.apply(&changes, done).await?;
+        }
+        Ok(())
+    }
+
+    /// Plans the removal of the balancer. A pool without a sign of one does not depend on Octavia.
+    pub(super) async fn balancer_removal(
+        &self,
+        cloud: &ObservedCloud,
+        why: &'static str,
+    ) -> Result<Vec<BalancerChange>, CloudError> {
+        let (octavia, mut draft) = (self.octavia().await?, Draft::new(&self.cloud_spec));
+        let mut pools =
+            (cloud.networks.iter().map(mark::balancer_of)).chain(cloud.floating_ips.iter().map(mark::balancer_of));
+        if self.cloud_spec.address != PoolAddress::Unset || pools.any(|pool| pool == Some(&self.cloud_spec.pool)) {
+            let balancers = if octavia.exists() {
+                octavia.balancers().await?
+            } else {
+                Vec::new()
+            };
+            draft.remove_frame(&balancers, cloud, why);
+        }
+        Ok(draft.changes)
     }
 
     /// Returns the changes of listeners and members. Makes them if `done` is given.
@@ -77,17 +139,47 @@ impl OpenstackProvider {
         targets: &Targets,
         done: Option<OnChange<'_>>,
     ) -> Result<Vec<ResourceChange>, CloudError> {
-        let mut pass = self.pass(done).await?;
-        Box::pin(pass.listeners(targets)).await?;
-        Ok(pass.changes)
+        let (octavia, mut draft) = (self.octavia().await?, Draft::new(&self.cloud_spec));
+        let observed = Box::pin(octavia.observe(done.is_some())).await?;
+        draft.listeners(&observed, targets, done.is_none() && targets.applies_file);
+        if let Some(done) = done {
+            Box::pin(octavia.apply(&draft.changes, done)).await?;
+        }
+        Ok(shown(&draft.changes))
     }
 
-    /// Returns the floating IP of the balancer, and why clients cannot reach these ports through it.
+    pub async fn backends(&self) -> Result<Backends, CloudError> {
+        let octavia = self.octavia().await?;
+        let (observed, mut found) = (Box::pin(octavia.observe(false)).await?, Backends::default());
+        let mut offline = BTreeSet::new();
+        for member in observed.members.values().flatten() {
+            let host = text(member, "name").split(':').next().unwrap_or_default();
+            let lists = match (&member["admin_state_up"], text(member, "operating_status")) {
+                (Value::Bool(true), "ONLINE") => vec![&mut found.in_use, &mut found.online],
+                (Value::Bool(true), "ERROR") => vec![&mut found.failing, &mut offline],
+                (Value::Bool(true), _) => vec![&mut found.in_use, &mut offline],
+                _ => vec![&mut offline],
+            };
+            lists.into_iter().for_each(|list| list.extend([host.to_owned()]));
+        }
+        found.online = &found.online - &offline;
+        if observed.balancer.is_some_and(|own| own["provider"] == OVN) {
+            let ports = survey::of_project::<NeutronPort>(&octavia.creator.session, PORT).await?;
+            // Older versions of the provider use the port of the metadata service.
+            let own = ports
+                .iter()
+                .filter(|own| own.name.starts_with("ovn-lb-hm-") || own.device_owner == "network:distributed");
+            found.monitors = Some(own.filter_map(|own| own.ipv4_address()?.parse().ok()).collect());
+        }
+        Ok(found)
+    }
+
+    /// Returns the floating IP of the balancer, and why clients may not reach these ports through it.
     pub async fn balancer_state(&self, ports: &BTreeSet<u16>) -> Result<(Option<String>, Option<String>), CloudError> {
-        let pass = self.pass(None).await?;
-        let addresses = survey::of_project::<NeutronFloatingIp>(&pass.creator.session, FLOATING_IP);
+        let octavia = self.octavia().await?;
+        let addresses = survey::of_project::<NeutronFloatingIp>(&octavia.creator.session, FLOATING_IP);
         let (balancers, listeners, addresses) =
-            tokio::try_join!(pass.balancers(), pass.list(LISTENER, LISTENER.many), addresses)?;
+            tokio::try_join!(octavia.balancers(), octavia.list(LISTENER, LISTENER.many), addresses)?;
         let Some(balancer) = balancers.first() else {
             return Ok((None, Some("its load balancer is gone".into())));
         };
@@ -102,35 +194,18 @@ impl OpenstackProvider {
         let closed = ports
             .iter()
             .find(|port| !open.clone().any(|own| own["protocol_port"] == **port));
+        let failed = (ports.iter()).find(|port| {
+            open.clone()
+                .any(|own| own["protocol_port"] == **port && has_failed(own))
+        });
         let outage = match (text(balancer, "operating_status"), closed) {
             _ if address.is_none() => Some("it is not attached to its load balancer".into()),
             (_, Some(port)) => Some(format!("its load balancer does not pass port {port} on")),
+            _ if failed.is_some() => failed.map(|port| format!("its listener for port {port} is in state ERROR")),
             ("ERROR", _) => Some("its load balancer reaches no host".into()),
             ("OFFLINE", _) => Some("its load balancer is offline".into()),
             _ => None,
         };
         Ok((address.map(|own| own.address), outage))
     }
-}
-
-/// Removes the balancer of a pool without hosts. A pool without a sign of one does not depend on Octavia.
-pub(super) async fn remove(
-    creator: &ResourceCreator,
-    cloud_spec: &CloudSpec,
-    cloud: &ObservedCloud,
-    done: OnChange<'_>,
-) -> Result<(), CloudError> {
-    let pools = Vec::from_iter(
-        cloud
-            .networks
-            .iter()
-            .map(mark::balancer_of)
-            .chain(cloud.floating_ips.iter().map(mark::balancer_of)),
-    );
-    if cloud_spec.address == PoolAddress::Unset && !pools.contains(&Some(&cloud_spec.pool)) {
-        return Ok(());
-    }
-    Pass::new(creator, cloud_spec, Some(done))
-        .remove_frame(cloud, NO_HOSTS)
-        .await
 }

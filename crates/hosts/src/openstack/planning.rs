@@ -12,6 +12,7 @@ use super::{CloudError, OpenstackProvider, lookup, mark, server_settings, survey
 use crate::{HostChanges, ResourceAction, ResourceChange};
 
 /// The checked changes of one run.
+#[derive(Debug)]
 pub struct CloudPlan {
     pub cloud: ObservedCloud,
     pub difference: CloudDifference,

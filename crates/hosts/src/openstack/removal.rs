@@ -18,7 +18,7 @@ use super::resource_creator::{
     FLOATING_IP, NETWORK, NeutronType, PORT, ROUTER, ResourceCreator, SECURITY_GROUP, SUBNET,
 };
 use super::watch::ServerPoller;
-use super::{balancer, mark, servers, survey};
+use super::{OpenstackProvider, balancer, mark, servers, survey};
 use crate::resources::NO_HOSTS;
 use crate::{Host, OnChange, ResourceChange};
 
@@ -72,29 +72,36 @@ pub async fn server(creator: &ResourceCreator, watch: &ServerPoller, host: &Host
     }
 }
 
-/// Removes all resources of the pool, including servers that an interrupted run has left.
-///
-/// # Errors
-///
-/// Same as [`host`].
-pub async fn pool(
-    creator: &ResourceCreator,
-    watch: &ServerPoller,
-    cloud_spec: &CloudSpec,
-    done: OnChange<'_>,
-) -> Result<(), CloudError> {
-    for server in survey::servers(creator).await? {
-        if !server.is_gone() {
+impl OpenstackProvider {
+    /// Removes all resources of the pool, including servers that an interrupted run has left.
+    pub(super) async fn remove_pool(&self, done: OnChange<'_>) -> Result<(), CloudError> {
+        let creator = self.creator().await?;
+        for server in survey::servers(creator).await? {
             let host = server.recorded(mark::HOST).unwrap_or(&server.name);
-            servers::delete(creator, watch, host, &server.id, TIMEOUT).await?;
+            servers::delete(creator, &self.watch, host, &server.id, TIMEOUT).await?;
             done(ResourceChange::removed_with_pool("server", &server.name));
         }
-    }
-    let observed = survey::resources(&creator.session, Vec::new()).await?;
-    Box::pin(balancer::remove(creator, cloud_spec, &observed, done)).await?;
-    in_order(creator, &removals(cloud_spec, &observed), References::default(), done)
+        let observed = survey::resources(&creator.session, Vec::new()).await?;
+        let of_balancer = self.balancer_removal(&observed, NO_HOSTS).await?;
+        Box::pin(self.octavia().await?.apply(&of_balancer, done)).await?;
+        in_order(
+            creator,
+            &removals(&self.cloud_spec, &observed),
+            References::default(),
+            done,
+        )
         .await
         .map(drop)
+    }
+
+    /// Returns what goes with the pool, apart from its servers.
+    #[doc(hidden)]
+    pub async fn shared_removals(&self) -> Result<Vec<ResourceChange>, CloudError> {
+        let observed = self.observe().await?;
+        let mut all = balancer::shown(&self.balancer_removal(&observed, NO_HOSTS).await?);
+        all.extend(removals(&self.cloud_spec, &observed).iter().map(CloudChange::shown));
+        Ok(all)
+    }
 }
 
 /// Returns the removals of all resources of a pool without servers.

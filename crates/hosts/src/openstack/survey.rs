@@ -69,7 +69,7 @@ pub async fn unlisted(creator: &ResourceCreator, cloud: &ObservedCloud) -> Resul
     Ok(hosts)
 }
 
-fn is_foreign(session: &CloudSession, project: Option<&str>) -> bool {
+pub fn is_foreign(session: &CloudSession, project: Option<&str>) -> bool {
     project
         .zip(session.project_id.as_deref())
         .is_some_and(|(its, own)| its != own)

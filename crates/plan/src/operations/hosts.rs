@@ -1,5 +1,5 @@
-//! Plans the steps for hosts, in order to show them: hosts to create, bootstrap, replace and
-//! remove. Also predicts the resulting cluster.
+//! Plans the steps for hosts: hosts to create, bootstrap, replace and remove.
+//! Also predicts the resulting cluster.
 
 use std::collections::BTreeMap;
 
@@ -34,12 +34,13 @@ pub struct HostsSituation<'a> {
 /// Returns the steps that remove hosts on request.
 #[doc(hidden)]
 pub fn removals<'a>(hosts: impl IntoIterator<Item = &'a Host>) -> Vec<Step> {
-    let step = |host: &Host| Step {
-        action: Action::RemoveHost {
-            host: host.name.clone(),
-        },
-        after: Vec::new(),
-        reason: "requested".into(),
+    let step = |host: &Host| {
+        Step::new(
+            Action::RemoveHost {
+                host: host.name.clone(),
+            },
+            "requested",
+        )
     };
     hosts.into_iter().map(step).collect()
 }
@@ -49,11 +50,7 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
     let HostsSituation {
         difference, unready, ..
     } = situation;
-    let step = |action, reason: Reason| Step {
-        action,
-        after: Vec::new(),
-        reason,
-    };
+    let step = |action, reason: Reason| Step::new(action, reason);
     let resources = |removed: bool| {
         let resources = situation.resources.iter();
         let wanted = resources.filter(move |resource| (resource.change == ResourceAction::Remove) == removed);
@@ -135,14 +132,8 @@ pub fn installation_note(steps: &[Step], nodes: &[ObservedNode]) -> Option<Note>
 
 /// Returns notes about hosts that are neither removed nor replaced, with the reason.
 pub fn notes(situation: &HostsSituation<'_>) -> Vec<Note> {
-    let note = |message| Note {
-        message,
-        path: None,
-        place: None,
-        differences: Vec::new(),
-    };
     let held = situation.held.iter().map(|held| {
-        note(format!(
+        Note::of(format!(
             "host `{0}` {1} but is kept: {2} (`hoist hosts rm --force {0}` removes it)",
             held.host,
             held.reason.in_full(),
@@ -150,7 +141,7 @@ pub fn notes(situation: &HostsSituation<'_>) -> Vec<Note> {
         ))
     });
     let not_replaced = situation.not_replaced.iter().filter(|_| situation.replace).map(|held| {
-        note(format!(
+        Note::of(format!(
             "host `{0}` differs from the file ({1}) and is not replaced: {2} (`hoist volumes move` takes \
              volumes to another host; `hoist hosts rm --force {0}` removes it anyway, and the next `hoist up` recreates it)",
             held.host, held.reason.in_full(), held.blocker
@@ -289,5 +280,17 @@ impl Plan {
             step.after.extend(0..count);
         }
         self.steps.splice(0..0, first);
+    }
+
+    /// Adds steps that each wait for all before them.
+    #[doc(hidden)]
+    pub fn put_last(&mut self, last: impl IntoIterator<Item = Action>) {
+        for action in last {
+            let after = Vec::from_iter(0..self.steps.len());
+            self.steps.push(Step {
+                after,
+                ..Step::new(action, "")
+            });
+        }
     }
 }

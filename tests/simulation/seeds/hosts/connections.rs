@@ -7,6 +7,7 @@ use std::{fmt, io};
 
 use futures_util::future::BoxFuture;
 use hoist::bootstrap::{ScriptOutput, SharedLogins, in_memory as ssh};
+use hoist::hosts::openstack::in_memory::CLOUD;
 use hoist_engine::in_memory as tcp;
 use hoist_simulated_engine::{Client, Fault, VirtualPool};
 use rustls::ServerConfig;
@@ -18,6 +19,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_rustls::TlsAcceptor;
 
+use super::cloud;
 use super::machine::{CA, CERTIFICATE, File, KEY, Machines, has_tls, listen_address};
 use super::script::{Kind, Script};
 use super::shell::{Shell, Stop};
@@ -42,11 +44,12 @@ pub async fn run_as<T>(user: &str, machines: &Machines, work: impl Future<Output
         )
         .await
     };
-    client.run(work).await
+    let cloud = cloud::of_client(client.clone(), machines.clone());
+    client.run(CLOUD.scope(cloud, work)).await
 }
 
 fn host_at(address: &str) -> usize {
-    let host = (0..HOSTS.len()).find(|host| VirtualPool::address(*host) == address);
+    let host = (0..HOSTS.len()).find(|host| VirtualPool::address(*host) == address || address == cloud::FLOATING_IP);
     host.unwrap_or_else(|| panic!("no simulated host has the address {address}"))
 }
 
@@ -116,6 +119,9 @@ impl Connection {
     /// Runs a script on the host. Dropping `output` ends the connection.
     async fn carry(self, script: Script, output: oneshot::Sender<ScriptOutput>) -> io::Result<()> {
         let Connection { host, boot, .. } = self;
+        if script.kind != Kind::Firewall || script.variable("action") != "check" {
+            self.client.announce(&format!("SSH /{}", script.name), "");
+        }
         let mut sent = self.client.send_script(host, script.name).await?;
         if !sent.has_arrived {
             return sent.answer().await;

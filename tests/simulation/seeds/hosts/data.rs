@@ -12,6 +12,8 @@ mod slow_stops;
 mod status;
 mod unattended;
 
+pub use session::EMPTY_POOL;
+
 use std::sync::OnceLock;
 
 use self::session::{Session, Step};

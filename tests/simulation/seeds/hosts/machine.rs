@@ -10,6 +10,7 @@ use rustls_pki_types::pem::PemObject;
 use serde_json::Value;
 use tokio::time::Instant;
 
+use super::cloud::Cloud;
 use crate::seeds::files::HOSTS;
 
 pub const UNFINISHED: &str = "/etc/hoist/unfinished";
@@ -144,6 +145,7 @@ pub fn listen_address(files: &BTreeMap<String, File>) -> String {
 pub struct HostsSnapshot {
     engines: Snapshot,
     machines: Vec<Machine>,
+    cloud: Cloud,
 }
 
 impl HostsSnapshot {
@@ -156,6 +158,7 @@ impl HostsSnapshot {
         HostsSnapshot {
             engines: Snapshot::of_bare_hosts(&HOSTS),
             machines: HOSTS.map(bare).into(),
+            cloud: Cloud::default(),
         }
     }
 }
@@ -164,6 +167,7 @@ impl HostsSnapshot {
 #[derive(Clone)]
 pub struct Machines {
     pub pool: VirtualPool,
+    pub cloud: Arc<Mutex<Cloud>>,
     all: Arc<Mutex<Vec<Machine>>>,
 }
 
@@ -171,6 +175,7 @@ impl Machines {
     pub fn new(from: &HostsSnapshot, seed: u64, latency: std::ops::RangeInclusive<u64>) -> Machines {
         Machines {
             pool: VirtualPool::new(&from.engines, seed, latency),
+            cloud: Arc::new(Mutex::new(from.cloud.clone())),
             all: Arc::new(Mutex::new(from.machines.clone())),
         }
     }
@@ -179,6 +184,7 @@ impl Machines {
         HostsSnapshot {
             engines: self.pool.snapshot(),
             machines: self.list(),
+            cloud: self.cloud.lock().unwrap().clone(),
         }
     }
 

@@ -9,12 +9,13 @@ use tokio::sync::Notify;
 
 use super::connections::run_as;
 use super::machine::{Machines, POOL_KEY, RULES};
-use super::scenarios::{HostCommand, HostScenario, MOVABLE, Prepared, Start, machine_summary, summary};
+use super::scenarios::{HostCommand, HostScenario, MOVABLE, Prepared, Start, machine_summary, removed_hosts, summary};
 use crate::seeds::aged_pool::in_virtual_time;
 use crate::seeds::commands::{Ending, operator};
 use crate::seeds::files::HOSTS;
 use crate::seeds::invariants::{Invariant, Violation};
 use crate::seeds::run::Report;
+use crate::seeds::whole_change::{Calls, Printed};
 use crate::seeds::{observed, verdicts};
 
 /// What happens to a scenario in place of the choices of a seed.
@@ -124,15 +125,15 @@ async fn run_prepared(
                 .filter(|host| pool.with(|state| state.cluster_of(host).is_some())),
         )
     };
+    let of_dry_run = Calls::of(pool);
     let dry_run = match repeats_at_once {
         true => None,
         false => Some((
             members(),
-            command
-                .planned_removals(&prepared.project, &machines, state.path())
-                .await,
+            command.planned(&prepared.project, &machines, state.path()).await,
         )),
     };
+    let (in_dry_run, calls) = (of_dry_run.in_dry_run(), Calls::of(pool));
     let (repeated, _) = command.run("again", &prepared.project, &machines, state.path()).await;
     observed::settle(pool).await;
     checks.push((Invariant::Converges, unless(repeated == Ending::Succeeded, &repeated)));
@@ -140,7 +141,12 @@ async fn run_prepared(
         let difference = observed::difference(&summary(&machines), &prepared.after);
         checks.push((Invariant::Converges, difference));
         // A dry run cannot repair an engine in order to ask it.
-        if let Some((before, Ok(removed))) = dry_run {
+        if let Some((before, Ok(plan))) = dry_run {
+            let outside = in_dry_run
+                .or(calls.without_lock())
+                .or(calls.outside(&Printed::of(&plan)));
+            checks.push((Invariant::WholeChange, outside));
+            let removed = removed_hosts(&plan);
             let wrong = before
                 .iter()
                 .find(|host| members().contains(host) == removed.contains(**host));

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use hoist::deploy::commands::{manage_hosts, patch_hosts, plan_up, up};
 use hoist::deploy::event::{Event, Events};
-use hoist::deploy::{DeployError, HostOptions, Operator, pipeline};
+use hoist::deploy::{DeployError, HostOptions, Operator};
 use hoist::plan::operations::host_patches::PatchRequest;
-use hoist::plan::{Action, Plan, UpOptions};
+use hoist::plan::{Action, Plan, Step, UpOptions};
 use hoist_compose::Project;
 use hoist_engine::error::cause_chain;
 use hoist_engine::labels;
@@ -213,13 +213,8 @@ impl HostCommand {
         run_command(user, &format!("{self:?}"), machines, state, work).await
     }
 
-    /// Returns the hosts that the command's dry run removes.
-    pub async fn planned_removals(
-        self,
-        project: &Arc<Project>,
-        machines: &Machines,
-        state: &Path,
-    ) -> Result<BTreeSet<String>, Ending> {
+    /// Returns the plan of the command's dry run.
+    pub async fn planned(self, project: &Arc<Project>, machines: &Machines, state: &Path) -> Result<Plan, Ending> {
         let mut plan = Plan::default();
         let work = async |operator: &Operator| {
             let operator = &Operator {
@@ -228,18 +223,21 @@ impl HostCommand {
             };
             plan = match self {
                 HostCommand::Up => plan_up::plan(project, operator, &(&UpOptions::default()).into(), |_| ()).await?,
-                HostCommand::HostsUp => {
-                    pipeline::dry_run(project, operator, &HostOptions::default(), &mut plan)
-                        .await?
-                        .plan
-                }
+                HostCommand::HostsUp => manage_hosts::planned_up(project, operator, &HostOptions::default()).await?,
                 HostCommand::HostsDown => manage_hosts::planned_down(project, operator, true, None).await?,
-                HostCommand::Reboot => Plan::default(),
+                HostCommand::Reboot => {
+                    let due = patch_hosts::planned(project, operator, &[], &reboot()).await?;
+                    let step = |host| Step::new(Action::BootstrapHost { host }, "patched");
+                    Plan {
+                        steps: due.into_iter().map(step).collect(),
+                        ..Plan::default()
+                    }
+                }
             };
             Ok(())
         };
         match run_command("planner", "a dry run", machines, state, work).await.0 {
-            Ending::Succeeded => Ok(removed_hosts(&plan)),
+            Ending::Succeeded => Ok(plan),
             other => Err(other),
         }
     }
@@ -249,14 +247,15 @@ impl HostCommand {
             HostCommand::Up => up::up(Arc::clone(project), operator, &UpOptions::default()).await,
             HostCommand::HostsUp => manage_hosts::up(project, operator, HostOptions::default()).await,
             HostCommand::HostsDown => manage_hosts::down(project, operator, true).await,
-            HostCommand::Reboot => {
-                let request = PatchRequest {
-                    reboot: true,
-                    ..PatchRequest::default()
-                };
-                patch_hosts::patch(project, operator, &[], &request).await
-            }
+            HostCommand::Reboot => patch_hosts::patch(project, operator, &[], &reboot()).await,
         }
+    }
+}
+
+fn reboot() -> PatchRequest {
+    PatchRequest {
+        reboot: true,
+        ..PatchRequest::default()
     }
 }
 

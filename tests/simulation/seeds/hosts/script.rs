@@ -28,11 +28,13 @@ pub enum Kind {
     Boot,
     Status,
     Reboot,
+    HostKey,
+    Volume,
     True,
 }
 
 /// The name of each script in traces and planned faults, and its text.
-const KNOWN: [(Kind, &str, &str); 21] = [
+const KNOWN: [(Kind, &str, &str); 24] = [
     (Kind::FirstBoot, "first-boot", provision!("first-boot.sh")),
     (Kind::Facts, "facts", provision!("facts.sh")),
     (Kind::ReadTrust, "read-trust", provision!("pki/read-trust.sh")),
@@ -61,6 +63,9 @@ const KNOWN: [(Kind, &str, &str); 21] = [
         "restart",
         "systemctl reset-failed docker.service; systemctl restart docker.service",
     ),
+    (Kind::HostKey, "host-key", provision!("replace-host-key.sh")),
+    (Kind::Volume, "volume", provision!("volumes/prepare.sh")),
+    (Kind::Volume, "volume", provision!("volumes/release.sh")),
     (Kind::True, "true", "true"),
 ];
 
@@ -73,13 +78,14 @@ pub struct Script {
 }
 
 impl Script {
-    /// Recognises a file by its first line, and a single command by its whole text.
+    /// Recognises a file by its first line if that is its own, and a single command by its whole text.
     ///
     /// # Panics
     ///
     /// The simulated hosts do not know the script.
     pub fn of(text: &str) -> Script {
         let known = KNOWN.iter().find(|(.., known)| match known.split_once('\n') {
+            Some((first_line, _)) if first_line.contains("shellcheck") => text.contains(known),
             Some((first_line, _)) => text.contains(first_line),
             None => text == *known,
         });

@@ -84,7 +84,8 @@ impl Shell {
             Kind::Reboot => self.begin(Work::Rebooting).await?,
             Kind::Firewall => return self.firewall(script).await,
             Kind::Rules => return Ok(self.with(|machine, _| machine.read(RULES).map_or("", |_| "loaded\n").to_owned())),
-            Kind::FirstBoot | Kind::True => {}
+            Kind::HostKey => return Ok(format!("ssh-ed25519 key-of-{}", HOSTS[self.host])),
+            Kind::FirstBoot | Kind::Volume | Kind::True => {}
         }
         Ok(String::new())
     }

@@ -1,6 +1,6 @@
 //! Keeps records in a stand-in that follows Cloudflare's reference for zones, records and batches.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -9,9 +9,19 @@ use hyper::{Request, Response, body::Incoming};
 use parking_lot::Mutex;
 
 use super::*;
-use crate::dns::records::point;
+use crate::dns::records::Name;
 
-type Records = Arc<Mutex<Vec<Value>>>;
+#[derive(Default)]
+struct Account {
+    records: Vec<Value>,
+    calls: usize,
+    is_blocked: bool,
+}
+
+type Shared = Arc<Mutex<Account>>;
+
+/// The records that a free zone may have.
+const QUOTA: usize = 200;
 
 fn batch(mut all: Vec<Value>, body: &Value) -> Result<Vec<Value>, (u16, &'static str)> {
     for one in body["deletes"].as_array().into_iter().flatten() {
@@ -33,28 +43,36 @@ fn batch(mut all: Vec<Value>, body: &Value) -> Result<Vec<Value>, (u16, &'static
         {
             return Err((400, "An identical record already exists."));
         }
+        if all.len() >= QUOTA {
+            return Err((400, "Record quota exceeded."));
+        }
         one["id"] = hex::encode(one.to_string()).into();
         all.push(one);
     }
     Ok(all)
 }
 
-async fn answer(request: Request<Incoming>, records: Records) -> http::Result<Response<Full<Bytes>>> {
+async fn answer(request: Request<Incoming>, account: Shared) -> http::Result<Response<Full<Bytes>>> {
     let (head, body) = request.into_parts();
     let body = serde_json::from_slice(&body.collect().await.unwrap().to_bytes()).unwrap_or_default();
     let url = reqwest::Url::parse(&format!("http://api{}", head.uri)).unwrap();
-    let (query, mut all) = (
+    let (query, mut account) = (
         HashMap::<String, String>::from_iter(url.query_pairs().into_owned()),
-        records.lock(),
+        account.lock(),
     );
+    account.calls += 1;
+    let (is_blocked, all) = (account.is_blocked, &mut account.records);
+    let number = |key: &str| query[key].parse::<usize>().unwrap();
     let outcome = match (head.method.as_str(), url.path()) {
+        _ if is_blocked => Err((429, "Please wait and consider throttling your request speed")),
         _ if head.headers["authorization"] != "Bearer right" => Err((403, "Invalid access token")),
         ("GET", "/zones") => Ok(Value::from_iter(
             (query["name"] == "shop.test").then(|| json!({"id": "z1", "name": "shop.test"})),
         )),
         ("GET", "/zones/z1/dns_records") => Ok(all
             .iter()
-            .filter(|own| own["name"] == query["name.exact"])
+            .skip((number("page") - 1) * number("per_page"))
+            .take(number("per_page"))
             .cloned()
             .collect()),
         ("POST", "/zones/z1/dns_records/batch") => batch(all.clone(), &body).map(|new| *all = new).map(|()| body),
@@ -67,13 +85,16 @@ async fn answer(request: Request<Incoming>, records: Records) -> http::Result<Re
             json!({"success": false, "errors": [{"message": message}], "result": null}),
         ),
     };
-    Response::builder().status(status).body(body.to_string().into())
+    Response::builder()
+        .status(status)
+        .header("retry-after", "2")
+        .body(body.to_string().into())
 }
 
-async fn start(zone: &str, token: &str) -> (Cloudflare, Records) {
-    let (listener, records) = (
+async fn start(zone: &str, token: &str) -> (Cloudflare, Shared) {
+    let (listener, account) = (
         tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap(),
-        Records::default(),
+        Shared::default(),
     );
     let mut own = Cloudflare::new(&format!("http://{}", listener.local_addr().unwrap()), zone, token).unwrap();
     own.client = reqwest::Client::builder()
@@ -81,7 +102,7 @@ async fn start(zone: &str, token: &str) -> (Cloudflare, Records) {
         .tls_certs_only([])
         .build()
         .unwrap();
-    let shared = records.clone();
+    let shared = account.clone();
     tokio::spawn(async move {
         while let (Ok((stream, _)), shared) = (listener.accept().await, shared.clone()) {
             let service = hyper::service::service_fn(move |request| answer(request, shared.clone()));
@@ -91,40 +112,45 @@ async fn start(zone: &str, token: &str) -> (Cloudflare, Records) {
             );
         }
     });
-    (own, records)
+    (own, account)
 }
 
 /// Returns the values of the name afterwards, and the foreign one.
 async fn pointed(zone: &Cloudflare, owner: &str, targets: Option<&str>) -> (String, Option<String>) {
     let targets = targets.map(|all| all.split_whitespace().map(|own| own.parse().unwrap()).collect());
-    let published = point(zone, owner, "*.shop.test", targets.as_ref()).await.unwrap();
+    let name = Name {
+        name: "*.shop.test",
+        zone: "shop.test",
+        owner,
+    };
+    let published = name.point(zone, None, targets.as_ref()).await.unwrap();
     let values = Vec::from_iter(zone.read("*.shop.test").await.unwrap().into_iter().map(|own| own.value));
     (values.join(" "), published.foreign.map(|own| own.value))
 }
 
 #[tokio::test]
 async fn records_follow_the_hosts_and_keep_the_proxy_and_the_last_one() {
-    let (zone, records) = &start("shop.test", "right").await;
+    let (zone, account) = &start("shop.test", "right").await;
     for _ in 0..2 {
         assert_eq!(
             pointed(zone, "ann", Some("10.0.0.1 fd00::2")).await,
             ("10.0.0.1 fd00::2".into(), None)
         );
     }
-    records.lock().last_mut().unwrap()["proxied"] = true.into();
+    account.lock().records.last_mut().unwrap()["proxied"] = true.into();
     for targets in ["10.0.0.3", ""] {
         assert_eq!(pointed(zone, "ann", Some(targets)).await.0, "10.0.0.3");
     }
-    assert_eq!(records.lock().pop().unwrap()["proxied"], true);
+    assert_eq!(account.lock().records.pop().unwrap()["proxied"], true);
     // Only the mark is left, as after a crash.
     assert_eq!(pointed(zone, "ann", Some("10.0.0.4")).await.0, "10.0.0.4");
     pointed(zone, "ann", None).await;
-    assert!(records.lock().is_empty());
+    assert!(account.lock().records.is_empty());
 }
 
 #[tokio::test]
 async fn records_of_people_and_of_other_pools_stay() {
-    let (zone, records) = &start("shop.test", "right").await;
+    let (zone, account) = &start("shop.test", "right").await;
     pointed(zone, "ann", Some("10.0.0.1")).await;
     for targets in [Some("10.0.0.1 10.0.0.2"), None] {
         assert_eq!(
@@ -140,7 +166,7 @@ async fn records_of_people_and_of_other_pools_stay() {
         ("10.0.0.9 10.0.0.2".into(), Some("10.0.0.9".into()))
     );
     assert_eq!(pointed(zone, "ann", None).await.0, "10.0.0.9");
-    assert_eq!(records.lock().len(), 1);
+    assert_eq!(account.lock().records.len(), 1);
 }
 
 #[tokio::test]
@@ -164,5 +190,100 @@ async fn wrong_token_and_wrong_zone_are_named() {
         ("blog.test", "right", "Cloudflare shows this token no zone `blog.test`"),
     ] {
         assert_eq!(start(zone, token).await.0.read(zone).await.unwrap_err(), expected);
+    }
+}
+
+/// Adds the records of lines such as `NAME TYPE VALUE`.
+fn load(account: &Shared, lines: &str) {
+    account.lock().records.extend(lines.lines().map(|line| {
+        let [name, kind, content] = Vec::from_iter(line.splitn(3, ' ')).try_into().unwrap();
+        json!({"id": line, "name": name, "type": kind, "content": content})
+    }));
+}
+
+/// Points these names at the targets, as one round of the controller does. Returns the errors and the calls.
+async fn round(zone: &Cloudflare, account: &Shared, names: &[String], targets: &str) -> (Vec<String>, usize) {
+    let targets = targets.split(' ').map(|own| own.parse().unwrap()).collect();
+    let (before, mut errors) = (account.lock().calls, Vec::new());
+    let listed = zone.list().await.unwrap();
+    for name in names {
+        let name = Name {
+            name,
+            zone: "shop.test",
+            owner: "hoist-trial-5f1c",
+        };
+        errors.extend(name.point(zone, listed.as_deref(), Some(&targets)).await.err());
+    }
+    (errors, account.lock().calls - before)
+}
+
+fn numbered(count: usize) -> Vec<String> {
+    Vec::from_iter((0..count).map(|number| format!("app{number}.shop.test")))
+}
+
+#[tokio::test]
+async fn names_of_others_cost_one_call_for_each_page() {
+    let (zone, account) = &start("shop.test", "right").await;
+    let names = numbered(PAGE + 1);
+    names
+        .iter()
+        .for_each(|name| load(account, &format!("{name} A 10.9.9.9")));
+    zone.path().await.unwrap();
+    assert_eq!(round(zone, account, &names[PAGE - 45..], "10.0.0.1").await, (vec![], 2));
+}
+
+#[tokio::test]
+async fn full_zone_is_left_alone_but_loses_a_dead_host() {
+    let (zone, account) = &start("shop.test", "right").await;
+    let (names, five) = (numbered(40), "10.0.0.1 10.0.0.2 10.0.0.3 10.0.0.4 10.0.0.5");
+    let (errors, _) = round(zone, account, &names, five).await;
+    assert_eq!(errors.len(), 40 - QUOTA / 6, "each name has one mark");
+    assert!(errors[0].contains("quota"), "{errors:?}");
+    assert_eq!(round(zone, account, &names, five).await, (errors, 1));
+
+    load(account, "a.shop.test A 10.9.9.9\nb.shop.test A 10.9.9.9");
+    let four = five.trim_start_matches("10.0.0.1 ");
+    assert_eq!(round(zone, account, &names[..1], four).await.0, [""; 0]);
+    assert_eq!(zone.read(&names[0]).await.unwrap().len(), 4);
+}
+
+#[tokio::test]
+async fn blocked_account_gets_no_call_until_its_time() {
+    let (zone, account) = &start("shop.test", "right").await;
+    account.lock().is_blocked = true;
+    for _ in 0..3 {
+        assert!(zone.list().await.unwrap_err().contains("429"));
+    }
+    assert_eq!(std::mem::take(&mut *account.lock()).calls, 1);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    zone.list().await.unwrap();
+}
+
+#[tokio::test]
+async fn recorded_marks_open_and_none_stays_below_a_name() {
+    let samples = [
+        include_str!("../marks/format-9.txt"),
+        include_str!("../marks/format-11.txt"),
+    ];
+    let names = ["shop.test", "*.shop.test", "api.shop.test"].map(str::to_owned);
+    for sample in samples {
+        let (zone, account) = &start("shop.test", "right").await;
+        load(account, sample);
+        assert_eq!(
+            round(zone, account, &names, "198.51.100.7 198.51.100.23").await.0,
+            [""; 0]
+        );
+        let records = account.lock().records.clone();
+        let line = |own: &Value| {
+            ["name", "type", "content"]
+                .map(|key| own[key].as_str().unwrap())
+                .join(" ")
+        };
+        assert_eq!(
+            BTreeSet::from_iter(records.iter().map(line)),
+            samples[1].lines().map(str::to_owned).collect()
+        );
+        // An address is never taken away and made again.
+        assert!(records.iter().all(|own| own["type"] == "TXT" || own["id"] == line(own)));
     }
 }

@@ -14,13 +14,13 @@ use tokio_util::sync::CancellationToken;
 use super::isolated::{IfUnwritten, Places};
 use super::scratch::between_cleanups;
 use super::swap::{RestoredCopy, Swap, SwapState};
-use super::{SnapshotChoice, list_on_spare_host, named_source, usable_hosts};
+use super::{SnapshotChoice, list_on_spare_host, named_source};
 use crate::commands::lifecycle::Targets;
 use crate::data::{self, paths};
 use crate::error::{DeployError, UnattendedError};
 use crate::operator::Operator;
-use crate::pipeline::{self, Command, Planned, Planner};
-use crate::pool::{Pool, PoolSurvey};
+use crate::pipeline::planner::{Description, Planner, Planning};
+use crate::pipeline::{self, Command, Planned};
 use crate::session::Session;
 use crate::step_context::engine_of;
 use hoist_compose::Project;
@@ -54,9 +54,7 @@ pub async fn replace(
         .collect::<Result<_, _>>()?;
     let planner = Replacing { sources, choice };
     if is_dry_run {
-        return Ok(pipeline::dry_run(project, operator, &planner, &mut Plan::default())
-            .await?
-            .sequence);
+        return Ok(pipeline::dry_run(project, operator, &planner).await?.sequence);
     }
     let command = Command {
         project,
@@ -73,23 +71,26 @@ struct Replacing<'a> {
 }
 
 impl Planner for Replacing<'_> {
-    type Sequence = RestorePlan;
-
-    fn sends_images(&self) -> bool {
-        true
+    fn describe(&self, _: &Project) -> Result<Description<'_>, DeployError> {
+        Ok(Description::RESTORING)
     }
 
-    fn pool(&self, project: &Project, survey: &PoolSurvey) -> Result<Pool, DeployError> {
-        usable_hosts(project, survey)
+    fn plan<'a>(&'a self, session: &'a Arc<Session>, observed: &'a Observation) -> Planning<'a> {
+        Box::pin(async move {
+            let mut examined = observed.clone();
+            paths::examine(&self.sources, &session.pool.engines, &mut examined).await?;
+            let planned = self.planned(session, &examined).await?;
+            Ok(planned.run_by(move |_, planned| async move {
+                data::backups::await_run(&session.step_context(), observed).await?;
+                between_cleanups(session, Box::pin(run(session, &planned))).await?;
+                Ok(planned.copies.len())
+            }))
+        })
     }
+}
 
-    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
-        let mut observed = session.observe().await?;
-        paths::examine(&self.sources, &session.pool.engines, &mut observed).await?;
-        Ok(observed)
-    }
-
-    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<RestorePlan>, DeployError> {
+impl Replacing<'_> {
+    async fn planned(&self, session: &Session, observed: &Observation) -> Result<Planned<RestorePlan>, DeployError> {
         let (project, all) = (&*session.project, list_on_spare_host(session).await?);
         let keys = Vec::from_iter(self.sources.iter().map(|own| own.key.as_str()));
         let (chosen, warnings) = self.choice.among(&all, &keys)?;
@@ -134,21 +135,6 @@ impl Planner for Replacing<'_> {
             .collect();
         (planned.services, planned.routes) = (users | restarting, routed.values().cloned().collect());
         Ok(planned)
-    }
-
-    async fn carry_out(
-        &self,
-        session: &Session,
-        observed: &Observation,
-        planned: &RestorePlan,
-    ) -> Result<usize, DeployError> {
-        data::backups::await_run(&session.step_context(), observed).await?;
-        between_cleanups(session, Box::pin(run(session, planned))).await?;
-        Ok(planned.copies.len())
-    }
-
-    fn reports_addresses(&self) -> bool {
-        false
     }
 }
 

@@ -26,7 +26,7 @@ pub async fn verify(project: &Arc<Project>, operator: &Operator) -> Result<Vec<S
     check_file(project)?;
     let work = async |lock: &Lock, operator: &Operator| {
         let command = Command::new(project, operator, None, VERIFY);
-        let session = command.change_with(&Access(Locking::First), lock).await?.session;
+        let session = command.change_under(lock, &Access(Locking::First)).await?.session;
         let observed = session.observe().await?;
         let scratch = Scratch::on(&session, &spare_host(project, &observed)?)?;
         interruptibly(&session, run(&scratch, &observed)).await

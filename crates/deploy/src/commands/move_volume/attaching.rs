@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use crate::error::DeployError;
+use crate::lock::held::Held;
 use crate::pipeline::Planned;
 use crate::pipeline::volume_changes::VolumeChanges;
 use crate::session::Session;
@@ -67,9 +68,10 @@ pub async fn plan(
 
 /// Creates the containers that Hoist places on the new host. Returns the number of changes.
 pub async fn move_containers(
+    held: &Held,
     session: &Session,
-    observed: &Observation,
-    planned: &VolumeMove,
+    observed: Observation,
+    planned: VolumeMove,
 ) -> Result<usize, DeployError> {
     let elsewhere = observed.replica_containers().filter(|found| found.host != planned.to);
     let moves = elsewhere.filter_map(|found| {
@@ -87,9 +89,12 @@ pub async fn move_containers(
         return Ok(0);
     }
     session
-        .apply(&Intent::Move {
-            containers,
-            volumes: [].into(),
-        })
+        .change(
+            held,
+            &Intent::Move {
+                containers,
+                volumes: [].into(),
+            },
+        )
         .await
 }

@@ -64,7 +64,7 @@ impl RunningMove<'_> {
             containers: moves,
             volumes: keys.collect(),
         };
-        self.session.apply(&moved).await.map(drop)
+        self.session.change(self.held, &moved).await.map(drop)
     }
 
     /// Copies images to the new host, which lacks those that were sent from the operator's machine.

@@ -86,14 +86,14 @@ pub async fn approve(project: &Project, operator: &Operator, fingerprint: &str) 
                 "use the fingerprint that `hoist hosts trust` printed on the other machine",
             ));
         };
-        lock.take_if_led(&survey.engines, &survey.tunnels).await?;
+        let (held, _) = lock.take_if_led(&survey.engines, &survey.tunnels).await?;
         let store = &survey.certificate_store;
         let updated = store.update(|record| {
             record.operators.retain(|other| other.key != request.key);
             record.operators.push(request.clone());
         });
         updated.map_err(of_pool(&project.pool.name))?;
-        logins.publish(store, operator).await?;
+        logins.publish(held, store, operator).await?;
         if survey.engines.manager.is_none() {
             // A machine that has approved its own request could not write its audit record earlier.
             let survey = survey.again(project, operator).await?;

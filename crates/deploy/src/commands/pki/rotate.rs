@@ -9,7 +9,7 @@ use std::time::Instant;
 use super::{known, log_in, refused};
 use crate::commands::manage_hosts::{ended, finished, named};
 use crate::error::DeployError;
-use crate::hosts::make_ready::{HostOptions, change_hosts};
+use crate::hosts::make_ready::HostOptions;
 use crate::lock::{self, Lock};
 use crate::operator::Operator;
 use crate::pool::PoolSurvey;
@@ -185,7 +185,8 @@ pub(crate) async fn update_hosts(
 ) -> Result<usize, DeployError> {
     // Publish the new client certificates first, so that other operators can fetch them before an
     // engine requires them.
-    logins.publish(&before.certificate_store, operator).await?;
+    let (held, _) = lock.take_if_led(&before.engines, &before.tunnels).await?;
+    logins.publish(held, &before.certificate_store, operator).await?;
     drop(logins);
     let survey = before.again(project, operator).await?;
     lock.take_if_led(&survey.engines, &survey.tunnels).await?;
@@ -195,7 +196,7 @@ pub(crate) async fn update_hosts(
         examine_all: true,
         ..HostOptions::default()
     };
-    let mut pool = change_hosts(project, operator, &survey, &options).await?;
+    let mut pool = crate::pipeline::hosts::change_with_own_lock(project, operator, &survey, &options).await?;
     let total = pool.host_count();
     ended(std::mem::take(&mut pool.failed), total)?;
     lock.take(&pool).await?;
@@ -213,7 +214,7 @@ pub(crate) async fn update_hosts(
     store
         .update(TrustRecord::finish_rotation)
         .map_err(of_pool(store.pool()))?;
-    logins.publish(store, operator).await?;
+    logins.publish(held, store, operator).await?;
     Ok(pool.changed)
 }
 

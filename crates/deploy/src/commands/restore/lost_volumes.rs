@@ -22,10 +22,12 @@ use crate::data::{guard, paths};
 use crate::error::BackupError;
 use crate::error::{DeployError, LocatedError, UnattendedError};
 use crate::hosts::make_ready::{self, HostOptions};
+use crate::lock::held::Held;
 use crate::lock::{self, Lock};
 use crate::operator::Operator;
-use crate::pipeline::{Command, Planned, Planner};
-use crate::pool::{self, Pool, PoolSurvey};
+use crate::pipeline::planner::{Description, Planner, Planning};
+use crate::pipeline::{Command, Planned};
+use crate::pool;
 use crate::session::Session;
 use crate::state::digest_key;
 use crate::step_context::engine_of;
@@ -71,7 +73,7 @@ pub fn restore_volumes<'a>(
                 sources: &sources,
                 words: &words,
             };
-            command.change_with(&planner, lock).await.map(drop)
+            command.change_under(lock, &planner).await.map(drop)
         };
         lock::while_holding(&project.name, operator, &words, work).await?;
         Ok(inventory)
@@ -186,23 +188,22 @@ impl LostVolumes<'_> {
 }
 
 impl Planner for LostVolumes<'_> {
-    type Sequence = VolumeRestore;
-
-    fn sends_images(&self) -> bool {
-        true
+    fn describe(&self, _: &Project) -> Result<Description<'_>, DeployError> {
+        Ok(Description::RESTORING)
     }
 
-    fn pool(&self, project: &Project, survey: &PoolSurvey) -> Result<Pool, DeployError> {
-        backup::usable_hosts(project, survey)
+    fn plan<'a>(&'a self, session: &'a Arc<Session>, observed: &'a Observation) -> Planning<'a> {
+        Box::pin(async move {
+            let mut observed = observed.clone();
+            paths::examine(self.sources, &session.pool.engines, &mut observed).await?;
+            let planned = self.planned(session, &observed)?;
+            Ok(planned.run_by(move |held, planned| async move { self.run(held, session, &observed, &planned).await }))
+        })
     }
+}
 
-    async fn observe(&self, session: &Session) -> Result<Observation, DeployError> {
-        let mut observed = session.observe().await?;
-        paths::examine(self.sources, &session.pool.engines, &mut observed).await?;
-        Ok(observed)
-    }
-
-    async fn plan(&self, session: &Session, observed: &Observation) -> Result<Planned<VolumeRestore>, DeployError> {
+impl LostVolumes<'_> {
+    fn planned(&self, session: &Session, observed: &Observation) -> Result<Planned<VolumeRestore>, DeployError> {
         let is_allowed = |host: &str| self.to.is_none_or(|to| to == host);
         let nodes = Vec::from_iter(
             observed
@@ -239,8 +240,9 @@ impl Planner for LostVolumes<'_> {
         Ok(planned)
     }
 
-    async fn carry_out(
+    async fn run(
         &self,
+        held: &Held,
         session: &Session,
         observed: &Observation,
         planned: &VolumeRestore,
@@ -289,11 +291,7 @@ impl Planner for LostVolumes<'_> {
             ignore_orphans: true,
             ..UpOptions::default()
         });
-        session.apply(&intent).await
-    }
-
-    fn reports_addresses(&self) -> bool {
-        false
+        session.change(held, &intent).await
     }
 }
 

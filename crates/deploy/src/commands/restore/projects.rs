@@ -206,7 +206,7 @@ impl Restoring<'_> {
             contents: Some(&restored.contents),
             words: self.words,
         };
-        let deployed = command.change_with(&planner, lock).await;
+        let deployed = command.change_under(lock, &planner).await;
         // The paths in `x-hosts` start at the folder of the file with the new hosts.
         let known = Project {
             directory: self.target.directory.clone(),

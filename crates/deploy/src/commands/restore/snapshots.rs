@@ -7,13 +7,14 @@ use jiff::Timestamp;
 
 use super::lost_volumes::{LostVolumes, Origin, create_missing_hosts};
 use crate::commands::backup::{self, RestorePlan, RestoredCopy, SnapshotChoice};
+use crate::commands::save_file::inventory::lost_volumes::VolumeRestore;
 use crate::commands::save_file::inventory::{Inventory, SavedArchive, SavedVolume};
 use crate::error::{DeployError, UnattendedError};
 use crate::lock::{self, Lock};
 use crate::operator::Operator;
 use crate::pipeline::{self, Command};
 use hoist_compose::Project;
-use hoist_plan::{Plan, data};
+use hoist_plan::data;
 
 /// Restores some volumes by key or name from their last snapshots up to `at`, and waits until their
 /// services are up. `to`: their new host.
@@ -95,13 +96,12 @@ pub async fn restore_chosen(
             sources,
             words,
         };
-        let planned = match lock {
-            Some(lock) => {
-                let name = Some("backup restore");
-                Command { name, ..command }.change_with(&planner, lock).await?.planned
-            }
-            None => pipeline::dry_run(project, operator, &planner, &mut Plan::default()).await?,
-        };
+        if let Some(lock) = lock {
+            let name = Some("backup restore");
+            Command { name, ..command }.change_under(lock, &planner).await?;
+            return Ok(RestorePlan::default());
+        }
+        let planned = pipeline::dry_run::<VolumeRestore>(project, operator, &planner).await?;
         let mut shown = RestorePlan::default();
         shown.services.users = planned.services;
         for (saved, host) in planned.sequence.copies {

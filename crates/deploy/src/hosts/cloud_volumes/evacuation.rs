@@ -7,6 +7,7 @@ use super::{PoolVolumes, refusal, services};
 use crate::error::DeployError;
 use crate::event::Event;
 use crate::hosts::drain_host;
+use crate::lock::held::Held;
 use crate::operator::Operator;
 use crate::pool::PoolSurvey;
 use hoist_engine::observation::ObservedNode;
@@ -31,6 +32,7 @@ pub enum Stranded {
 /// The hosts of a pool, for commands that change them.
 #[derive(Clone, Copy)]
 pub struct Evacuation<'a> {
+    pub held: &'a Held,
     pub operator: &'a Operator,
     pub providers: Option<&'a Providers>,
     pub engines: &'a Engines,
@@ -101,22 +103,25 @@ impl Evacuation<'_> {
                 changes.extend(planner.put(&volume, None));
             }
         }
-        pool.apply(&changes).await.map(|()| changes)
+        pool.apply(self.held, &changes).await.map(|()| changes)
     }
+}
+
+/// Returns the hosts that have volumes, and do not answer this machine.
+pub fn silent_holders(survey: &PoolSurvey) -> Vec<&str> {
+    let holders = survey.nodes.iter().filter(|node| of_node(node).next().is_some());
+    let is_silent = |host: &&str| !survey.quorum.answers.get(*host).is_some_and(QuorumAnswer::is_member);
+    holders
+        .map(ObservedNode::host_name)
+        .filter(|host| is_silent(host) && survey.providers.cloud().is_some())
+        .collect()
 }
 
 /// Moves the volumes off hosts that neither the cluster nor this machine hears from. Returns the
 /// number of changes; the hosts are off then.
-pub async fn rescue(operator: &Operator, survey: &PoolSurvey) -> Result<usize, DeployError> {
-    let holders = survey.nodes.iter().filter(|node| of_node(node).next().is_some());
-    let mut silent: Vec<&str> = holders.map(ObservedNode::host_name).collect();
-    silent.retain(|host| !survey.quorum.answers.get(*host).is_some_and(QuorumAnswer::is_member));
-    let Some(manager) = survey
-        .engines
-        .manager
-        .as_ref()
-        .filter(|_| !silent.is_empty() && survey.providers.cloud().is_some())
-    else {
+pub async fn rescue(held: &Held, operator: &Operator, survey: &PoolSurvey) -> Result<usize, DeployError> {
+    let mut silent = silent_holders(survey);
+    let Some(manager) = survey.engines.manager.as_ref().filter(|_| !silent.is_empty()) else {
         return Ok(0);
     };
     let wait = operator.wait_for(
@@ -134,6 +139,7 @@ pub async fn rescue(operator: &Operator, survey: &PoolSurvey) -> Result<usize, D
         }
     }
     let evacuation = Evacuation {
+        held,
         operator,
         providers: Some(&survey.providers),
         engines: &survey.engines,

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::PoolVolumes;
 use crate::error::DeployError;
+use crate::lock::held::Held;
 use crate::operator::Operator;
 use crate::pool;
 use hoist_compose::Project;
@@ -59,12 +60,11 @@ impl<'a> VolumeRemoval<'a> {
     }
 }
 
-/// Detaches and deletes the volumes, unless this is a dry run. Returns the changes, with sizes in GiB.
-pub async fn run(
+/// Returns the changes, with sizes in GiB.
+pub async fn plan(
     own: Option<&VolumeRemoval<'_>>,
     operator: &Operator,
     engines: &Engines,
-    is_dry_run: bool,
 ) -> Result<Vec<(ResourceChange, u64)>, DeployError> {
     let Some(own) = own else { return Ok(Vec::new()) };
     let (providers, mut changes) = (pool::providers(own.project, operator)?, Vec::new());
@@ -105,20 +105,37 @@ pub async fn run(
             },
             volume.size,
         ));
-        if is_dry_run {
+    }
+    Ok(changes)
+}
+
+/// Detaches and deletes the volumes of a plan. Returns their number.
+pub async fn run(
+    held: &Held,
+    project: &Project,
+    operator: &Operator,
+    engines: &Engines,
+    changes: &[ResourceChange],
+) -> Result<usize, DeployError> {
+    let providers = pool::providers(project, operator)?;
+    let Some(pool) = PoolVolumes::survey(operator, Some(&providers), engines).await? else {
+        return Ok(0);
+    };
+    for (name, volume) in Vec::from_iter(pool.survey.own()) {
+        let Some(change) = changes.iter().find(|change| change.name == name) else {
             continue;
-        }
+        };
         if volume.server().is_some() {
             let detaching = VolumeChange {
                 name: name.to_owned(),
                 existing: Some(volume.clone()),
                 ..VolumeChange::default()
             };
-            Box::pin(pool.change(&detaching)).await?;
+            Box::pin(pool.change(held, &detaching)).await?;
         }
         pool.label(name, None).await?;
         pool.cinder.remove(volume).await?;
-        pool.note(format!("Cinder volume `{name}`: {why}"));
+        pool.note(format!("Cinder volume `{name}`: {}", change.why));
     }
-    Ok(changes)
+    Ok(changes.len())
 }

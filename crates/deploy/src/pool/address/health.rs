@@ -8,6 +8,7 @@ use crate::operator::Operator;
 use crate::pool::{Pool, PoolSurvey};
 use hoist_engine::error::cause_chain;
 use hoist_engine::in_memory;
+use hoist_engine::observation::ObservedNode;
 use hoist_hosts::openstack::CloudError;
 use hoist_hosts::{OpenstackProvider, Providers};
 use hoist_plan::problem::{Problem, Severity};
@@ -37,7 +38,12 @@ pub(crate) async fn problems(operator: &Operator, providers: &Providers, pool: &
         (Err(error), _) => Err(cause_chain(&error)),
         (Ok(ports), _) if ports.is_empty() => Ok(Vec::new()),
         (Ok(ports), Some(cloud)) => {
-            match tokio::time::timeout(CLOUD_LIMIT, of_balancer(address, ports, cloud, pool, thorough)).await {
+            match tokio::time::timeout(
+                CLOUD_LIMIT,
+                of_balancer(address, ports, cloud, pool, operator, thorough),
+            )
+            .await
+            {
                 Ok(found) => found.map(Vec::from_iter).map_err(|error| cause_chain(&error)),
                 Err(_) => Err("the cloud does not answer".to_owned()),
             }
@@ -69,21 +75,40 @@ async fn of_balancer(
     ports: BTreeSet<u16>,
     cloud: &OpenstackProvider,
     pool: &Pool,
+    operator: &Operator,
     thorough: bool,
 ) -> Result<Option<Problem>, CloudError> {
     let problem = |severity, cause: String| Problem::new(severity, address, cause, "hoist hosts up");
     Ok(match cloud.balancer_state(&ports).await? {
-        (_, Some(outage)) => Some(problem(Severity::Error, format!("visitors get no answer: {outage}"))),
+        (_, Some(outage)) => Some(problem(
+            Severity::Error,
+            format!("visitors may get no answer: {outage}"),
+        )),
         (Some(other), _) if other != address => Some(problem(
             Severity::Error,
             format!("the load balancer has the address {other} instead"),
         )),
         _ if thorough => {
             let changes = cloud.point_balancer(&super::targets(ports, &pool.nodes), None).await?;
-            changes.first().map(|one| {
-                problem(
+            if let Some(one) = changes.first() {
+                let cause = format!("{} `{}` needs a change: {}", one.kind, one.name, one.why.in_full());
+                return Ok(Some(problem(Severity::Warning, cause)));
+            }
+            // Right after a change, the monitor may not have seen a host yet.
+            let failing = if operator.read_only {
+                cloud.backends().await?.failing
+            } else {
+                BTreeSet::new()
+            };
+            let serves =
+                |host: &&String| ObservedNode::of_host(&pool.nodes, host).is_some_and(|node| node.ready && node.active);
+            failing.iter().find(serves).map(|host| {
+                let cause = format!("the load balancer does not reach host `{host}`");
+                Problem::new(
                     Severity::Warning,
-                    format!("{} `{}` needs a change: {}", one.kind, one.name, one.why.in_full()),
+                    address,
+                    cause,
+                    format!("hoist hosts drain {host} && hoist hosts activate {host}"),
                 )
             })
         }

@@ -1,24 +1,18 @@
-//! Sets up the hosts that share a virtual address.
+//! Examines the hosts that share a virtual address.
 
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
 use futures_util::future::join_all;
 
-use super::{error, label};
+use super::error;
 use crate::error::DeployError;
 use crate::operator::Operator;
 use hoist_bootstrap::BootstrapError;
 use hoist_bootstrap::vrrp::{self, Member, State};
-use hoist_compose::Project;
-use hoist_compose::model::DockerInstall;
-use hoist_engine::Engine;
 use hoist_engine::labels::{ADDRESS, VRRP};
 use hoist_engine::observation::ObservedNode;
 use hoist_hosts::Host;
-
-/// Stands for the digest until keepalived has started for the first time.
-const PENDING: &str = "pending";
 
 /// Returns the virtual address of a node, and its own one on that network.
 pub(crate) fn addresses(node: &ObservedNode) -> Option<(Ipv4Addr, Ipv4Addr)> {
@@ -26,17 +20,17 @@ pub(crate) fn addresses(node: &ObservedNode) -> Option<(Ipv4Addr, Ipv4Addr)> {
     Some((node.labels.get(ADDRESS)?.parse().ok()?, own.parse().ok()?))
 }
 
-fn own_address(address: Ipv4Addr, node: &ObservedNode) -> Option<Ipv4Addr> {
+pub(crate) fn own_address(address: Ipv4Addr, node: &ObservedNode) -> Option<Ipv4Addr> {
     addresses(node)
         .filter(|(shared, _)| *shared == address)
         .map(|(_, own)| own)
 }
 
-fn all(address: Ipv4Addr, nodes: &[ObservedNode]) -> BTreeSet<Ipv4Addr> {
+pub(crate) fn all(address: Ipv4Addr, nodes: &[ObservedNode]) -> BTreeSet<Ipv4Addr> {
     nodes.iter().filter_map(|node| own_address(address, node)).collect()
 }
 
-fn has_digest(node: &ObservedNode, digest: &str) -> bool {
+pub(crate) fn has_digest(node: &ObservedNode, digest: &str) -> bool {
     node.labels.get(VRRP).is_some_and(|label| label.ends_with(digest))
 }
 
@@ -45,14 +39,14 @@ pub(super) fn is_outdated(address: Ipv4Addr, nodes: &[ObservedNode], node: &Obse
 }
 
 /// Returns the host of a node that is not down.
-pub(super) fn host_of<'a>(hosts: &'a [Host], node: &ObservedNode) -> Option<&'a Host> {
+pub(crate) fn host_of<'a>(hosts: &'a [Host], node: &ObservedNode) -> Option<&'a Host> {
     hosts
         .iter()
         .find(|host| host.name == node.host_name() && host.running && (node.ready || node.unknown))
 }
 
 /// Checks the hosts that are no members yet. Returns their own addresses, or why they gave no answer.
-pub(super) async fn examine<'a>(
+pub(crate) async fn examine<'a>(
     address: Ipv4Addr,
     operator: &Operator,
     hosts: &'a [Host],
@@ -96,62 +90,6 @@ pub(super) async fn examine<'a>(
         found.push((name.as_str(), own));
     }
     Ok(found)
-}
-
-/// Returns how many hosts have changed.
-pub(super) async fn update(
-    address: Ipv4Addr,
-    project: &Project,
-    operator: &Operator,
-    manager: &Engine,
-    hosts: &[Host],
-    nodes: &mut [ObservedNode],
-) -> Result<usize, DeployError> {
-    let labels = |own: Ipv4Addr, digest: &str| [Some(address.to_string()), Some(format!("{own} {digest}")), None];
-    for (host, own) in examine(address, operator, hosts, nodes).await? {
-        if let Some(node) = nodes
-            .iter_mut()
-            .find(|node| host_of(hosts, node).is_some_and(|own| own.name == host))
-        {
-            label(manager, node, labels(own.map_err(DeployError::Cluster)?, PENDING)).await?;
-        }
-    }
-    let members = &all(address, nodes);
-    let digest = &vrrp::digest(address, members);
-    let outdated = nodes
-        .iter_mut()
-        .filter(|node| !has_digest(node, digest) && host_of(hosts, node).is_some());
-    let (new, former): (Vec<_>, Vec<_>) = outdated.partition(|node| has_digest(node, PENDING));
-    let changed = new.len() + former.len();
-    let may_install = project.pool.docker.install != DockerInstall::Never;
-    // A new member takes the address unless the holder already sends to it.
-    for turn in [former, new] {
-        let applying = join_all(turn.into_iter().map(|node| async move {
-            let Some((host, own)) = host_of(hosts, node).zip(own_address(address, node)) else {
-                return Ok(());
-            };
-            let cluster = manager.cluster_id().await?;
-            let member = Member::new(host, address, &operator.runtime);
-            let applied = member.apply(own, members, &cluster, may_install);
-            applied.await.map_err(DeployError::Cluster)?;
-            Ok::<_, DeployError>(label(manager, node, labels(own, digest)).await?)
-        }));
-        let applying = operator.events.awaiting("keepalived to be set up", applying);
-        operator
-            .unless_interrupted("the hosts", applying)
-            .await?
-            .into_iter()
-            .collect::<Result<(), _>>()?;
-    }
-    Ok(changed)
-}
-
-/// Stops keepalived on a machine, if its node among `nodes` is a member.
-pub(crate) async fn release(host: &Host, nodes: &[ObservedNode], operator: &Operator) -> Result<(), BootstrapError> {
-    match ObservedNode::of_host(nodes, &host.name).and_then(addresses) {
-        Some((address, _)) => Member::new(host, address, &operator.runtime).remove().await,
-        None => Ok(()),
-    }
 }
 
 /// Asks the members that are not down. Returns them by the names of their hosts.

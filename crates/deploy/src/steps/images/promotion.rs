@@ -6,6 +6,7 @@ use futures_util::future::{join_all, try_join_all};
 
 use crate::builders::platform_of;
 use crate::error::{DeployError, StepError};
+use crate::lock::held::Held;
 use crate::step_context::StepContext;
 use hoist_engine::error::Logged;
 use hoist_engine::{Engine, Engines, ImageName};
@@ -41,11 +42,11 @@ impl Promotion {
             .collect()
     }
 
-    /// Returns what the project's hosts know each image by. A dry run copies nothing.
+    /// Returns what the project's hosts know each image by. A dry run has no lock, and copies nothing.
     pub(crate) async fn bring(
         &self,
         context: &StepContext,
-        is_dry_run: bool,
+        held: Option<&Held>,
     ) -> Result<BTreeMap<ImageName, ImageName>, DeployError> {
         // The next `up` serves a host that is down now.
         let asked = context
@@ -73,7 +74,7 @@ impl Promotion {
                     hint: "give both environments hosts of the same platform",
                 });
             }
-            let exact = own.bring(context, name, &fitting, is_dry_run).await;
+            let exact = own.bring(context, name, &fitting, held).await;
             all.insert(name.clone(), exact.map_err(|error| error.of_service(&own.service))?);
         }
         Ok(all)
@@ -87,7 +88,7 @@ impl PromotedImage {
         context: &StepContext,
         name: &ImageName,
         hosts: &[(String, &Engine)],
-        is_dry_run: bool,
+        held: Option<&Held>,
     ) -> Result<ImageName, StepError> {
         // With a name of this project, the image stays when the other environment removes its own.
         let alias = own_names::of_builds(&context.project.name, name, &[self.exact.as_str()]);
@@ -100,7 +101,7 @@ impl PromotedImage {
                     None => lacking.push(*host),
                 }
             }
-            if is_dry_run || lacking.is_empty() {
+            if held.is_none() || lacking.is_empty() {
                 ids.extend((!lacking.is_empty() || hosts.is_empty()).then(|| id.clone()));
                 continue;
             }

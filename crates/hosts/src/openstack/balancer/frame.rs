@@ -1,25 +1,31 @@
-//! Creates, repairs and removes the balancer itself, its network and its floating IP.
+//! Plans the creation, repair and removal of the balancer itself, its network and its floating IP.
 
 use std::net::Ipv4Addr;
 
 use serde_json::{Value, json};
 
-use super::pass::{BALANCER, PROVIDER, Pass, Wanted, text};
+use super::draft::{BALANCER, Draft, OVN, Service, Wanted, has_failed, text};
 use crate::ResourceAction::{Change, Create, Remove};
 use crate::openstack::cloud_spec::{NetworkSpec, RouterSpec, named};
 use crate::openstack::difference::UNUSED;
 use crate::openstack::lookup::{external_network, network_name, network_of};
 use crate::openstack::observed::{NeutronFloatingIp, NeutronPort, ObservedCloud, Tagged};
-use crate::openstack::request::{CloudRequest, CloudService};
-use crate::openstack::resource_creator::{FLOATING_IP, NETWORK, NeutronType, SUBNET, fields};
+use crate::openstack::resource_creator::{FLOATING_IP, NETWORK, NeutronType, SUBNET};
 use crate::openstack::{CloudError, mark};
 use hoist_compose::model::{CloudName, LoadBalancer, NamedBy, PoolAddress};
 
-/// This provider translates packets. The others are names of the amphora provider, which is a proxy.
-pub(super) const OVN: &str = "ovn";
 const PROVIDERS: [&str; 4] = ["amphora", "amphorav2", "octavia", OVN];
 
-fn refusal(message: String, hint: &str) -> CloudError {
+/// What Octavia has for the pool.
+#[derive(Default)]
+pub(super) struct ObservedFrame {
+    /// The one in use comes first.
+    pub balancers: Vec<Value>,
+    pub providers: Vec<Value>,
+    pub flavors: Vec<Value>,
+}
+
+pub(super) fn refusal(message: String, hint: &str) -> CloudError {
     CloudError::Configuration {
         message,
         hint: hint.to_owned(),
@@ -34,76 +40,116 @@ fn interfaces<'a>(cloud: &'a ObservedCloud, network: &str) -> Vec<&'a NeutronPor
         .collect()
 }
 
-impl Pass<'_> {
+/// Returns `None` if it is left to the cloud.
+fn new_provider<'a>(wanted: Option<&'a str>, offered: &'a [Value]) -> Result<Option<&'a str>, CloudError> {
+    let offered = Vec::from_iter(offered.iter().map(|own| text(own, "name")));
+    match (wanted, &offered[..]) {
+        (Some(name), _) if !offered.contains(&name) => Err(CloudError::Missing {
+            kind: "balancer provider",
+            name: name.to_owned(),
+            known: offered.into_iter().map(str::to_owned).collect(),
+        }),
+        (None, [only]) => Ok(Some(only)),
+        _ => Ok(wanted),
+    }
+}
+
+impl Draft<'_> {
     fn own<'c, T: Tagged>(&self, all: &'c [T]) -> Vec<&'c T> {
         all.iter()
             .filter(|one| mark::balancer_of(*one) == Some(&self.cloud_spec.pool))
             .collect()
     }
 
-    fn has_octavia(&self) -> bool {
-        self.creator.session.endpoint(CloudService::LoadBalancer).is_ok()
-    }
-
-    pub(super) async fn frame(&mut self, wanted: &LoadBalancer, cloud: &ObservedCloud) -> Result<(), CloudError> {
-        if !self.has_octavia() {
-            let message = "the cloud has no Octavia in this region, which `x-pool.address` needs";
+    /// `foresees`: the hosts' network and router may be yet to come.
+    pub(super) fn frame(
+        &mut self,
+        wanted: &LoadBalancer,
+        observed: &ObservedFrame,
+        cloud: &ObservedCloud,
+        foresees: bool,
+    ) -> Result<(), CloudError> {
+        let all = &observed.balancers;
+        let (external, address) = self.find_address(wanted, cloud, all)?;
+        let (router, subnet_of_hosts) = self.router(cloud, external, foresees)?;
+        let flavor = wanted.flavor.clone().map(|text| CloudName {
+            text,
+            by: NamedBy::Either,
+        });
+        let flavors = Vec::from_iter(
+            observed
+                .flavors
+                .iter()
+                .map(|own| [text(own, "id"), text(own, "name")].map(str::to_owned)),
+        );
+        let flavor = flavor.map(|name| named(&flavors, &name, "balancer flavor", |[id, name]| (id, name)));
+        let flavor = flavor.transpose()?.map(|[id, _]| id);
+        let differs = |own: &Value| {
+            let fields = [("provider", wanted.provider.as_ref()), ("flavor_id", flavor)];
+            fields
+                .into_iter()
+                .any(|(key, value)| value.is_some_and(|value| own[key] != *value))
+        };
+        // No call tells the cloud's default provider, so a new balancer first gets the network that a proxy needs.
+        let is_on_own_subnet = |own: &Value| {
+            self.own(&cloud.subnets)
+                .iter()
+                .any(|one| own["vip_subnet_id"] == one.id)
+        };
+        let misplaced = all.iter().find(|own| own["provider"] == OVN && is_on_own_subnet(own));
+        let why_removed = |own: &Value| match text(own, "provisioning_status") {
+            "PENDING_DELETE" => Some("its removal was interrupted"),
+            // One that has failed later may still serve.
+            _ if !own["listeners"][0].is_null() => None,
+            _ if has_failed(own) => Some("left over from a failed creation"),
+            _ if Some(own) == misplaced => Some("OVN needs the network of the hosts"),
+            _ => differs(own).then_some("it has another provider or flavor"),
+        };
+        let found = all.iter().find(|own| why_removed(own).is_none());
+        if found.is_some_and(differs) {
             return Err(refusal(
-                message.into(),
-                "remove `address`, and give the site's name a DNS record for each host",
+                "`provider` and `flavor` of the load balancer cannot change".into(),
+                "keep them; or name the balancer's address as its `floating_ip`, so that it stays, and apply \
+                 `address: false` first",
             ));
         }
-        let all = self.balancers().await?;
-        let (external, address) = self.find_address(wanted, cloud, &all)?;
-        let (router, subnet_of_hosts) = self.router(cloud, external)?;
-        // One that has failed later may still serve.
-        let never_worked = |own: &Value| own["provisioning_status"] == "ERROR" && own["listeners"][0].is_null();
-        let found = all
-            .iter()
-            .find(|own| !never_worked(own) && own["provisioning_status"] != "PENDING_DELETE");
         let provider = match found {
-            Some(found) => text(found, "provider"),
-            None => self.provider().await?,
+            Some(found) => Some(text(found, "provider")),
+            None => new_provider(
+                wanted.provider.as_deref().or(misplaced.map(|_| OVN)),
+                &observed.providers,
+            )?,
         };
-        for other in &all {
-            if Some(other) != found {
-                self.remove_balancer(other, "left over from a failed creation").await?;
-            }
+        if let Some(unknown) = provider.filter(|name| !PROVIDERS.contains(name)) {
+            return Err(refusal(
+                format!("Hoist knows Octavia's providers amphora and ovn, but the load balancer has `{unknown}`"),
+                "set `provider` to one of them; or remove `address`, create a balancer yourself, and list it in \
+                 `x-pool.ingress.trusted_proxies`",
+            ));
         }
-        let subnet = match provider {
-            OVN => subnet_of_hosts.to_owned(),
-            _ => self.network(wanted, cloud, router).await?,
+        let second =
+            |own: &Value| (Some(own) != found).then(|| why_removed(own).unwrap_or("left over from a lost answer"));
+        self.prune(BALANCER, BALANCER.many, all, second);
+        let subnet = if provider == Some(OVN) {
+            self.remove_network(cloud, UNUSED);
+            subnet_of_hosts.to_owned()
+        } else {
+            self.network(wanted, cloud, router)
         };
         let pool = &self.cloud_spec.pool;
         let balancer = Wanted {
             kind: BALANCER,
             path: BALANCER.many,
             name: &mark::shared_resource(pool, None),
-            fixed: json!({"description": mark::of_balancer(pool), "provider": provider, "vip_subnet_id": subnet}),
+            fixed: json!({
+                "description": mark::of_balancer(pool), "provider": provider, "flavor_id": flavor, "vip_subnet_id": subnet,
+            }),
             settings: json!({}),
         };
         self.balancer = found.cloned().unwrap_or_default();
-        // Its port exists at once. The balancer itself boots along with the hosts.
-        self.balancer = self.ensure(found, balancer).await?;
-        self.attach(wanted, cloud, external, address).await
-    }
-
-    async fn provider(&self) -> Result<&'static str, CloudError> {
-        let offered = self.list(PROVIDER, PROVIDER.many).await?;
-        let offered = Vec::from_iter(offered.iter().map(|own| text(own, "name")));
-        PROVIDERS
-            .into_iter()
-            .find(|known| offered.contains(known))
-            .ok_or_else(|| {
-                let message = format!(
-                    "Hoist knows Octavia's providers amphora and ovn, but the cloud has: {}",
-                    offered.join(", ")
-                );
-                refusal(
-                    message,
-                    "remove `address`, create a balancer yourself, and list it in `x-pool.ingress.trusted_proxies`",
-                )
-            })
+        self.balancer = self.ensure(found, balancer);
+        self.attach(wanted, cloud, external, address);
+        Ok(())
     }
 
     /// Returns the id of the external network, and the floating IP if it exists.
@@ -150,7 +196,12 @@ impl Pass<'_> {
 
     /// Returns the ids of the router between the hosts and the external network, and of the hosts' subnet. They
     /// are empty in a plan that creates the router.
-    fn router<'c>(&self, cloud: &'c ObservedCloud, external: &str) -> Result<(&'c str, &'c str), CloudError> {
+    fn router<'c>(
+        &self,
+        cloud: &'c ObservedCloud,
+        external: &str,
+        foresees: bool,
+    ) -> Result<(&'c str, &'c str), CloudError> {
         let network = network_of(self.cloud_spec, cloud)?.map_or("", |own| &own.id);
         let subnet = match &self.cloud_spec.network {
             NetworkSpec::Existing { subnet: Some(name), .. } => {
@@ -168,71 +219,52 @@ impl Pass<'_> {
         });
         let is_planned =
             matches!(&self.cloud_spec.network, NetworkSpec::New { router, .. } if *router != RouterSpec::None);
-        found
-            .or((is_planned && !self.is_real()).then_some(("", "")))
-            .ok_or_else(|| {
-                let external = network_name(cloud, external);
-                refusal(
-                    format!(
-                        "the load balancer needs a router of this project between the hosts' network and `{external}`"
-                    ),
-                    &format!("let Hoist create both: `network: {{name: app, router: {{external: {external}}}}}`"),
-                )
-            })
+        found.or((is_planned && foresees).then_some(("", ""))).ok_or_else(|| {
+            let external = network_name(cloud, external);
+            refusal(
+                format!("the load balancer needs a router of this project between the hosts' network and `{external}`"),
+                &format!("let Hoist create both: `network: {{name: app, router: {{external: {external}}}}}`"),
+            )
+        })
     }
 
     /// Returns the id of the proxy's own subnet. Its addresses change, so the listeners trust the whole subnet. If
     /// that were the hosts', any container could state a client's address.
-    async fn network(
-        &mut self,
-        wanted: &LoadBalancer,
-        cloud: &ObservedCloud,
-        router: &str,
-    ) -> Result<String, CloudError> {
+    fn network(&mut self, wanted: &LoadBalancer, cloud: &ObservedCloud, router: &str) -> String {
         let name = &format!("{}-balancer", self.cloud_spec.pool);
         let subnet = self.own(&cloud.subnets).pop();
-        let network = match subnet
-            .map(|own| &own.network_id)
-            .or(self.own(&cloud.networks).pop().map(|own| &own.id))
-        {
+        let network = subnet.map(|own| &own.network_id);
+        let network = match network.or(self.own(&cloud.networks).pop().map(|own| &own.id)) {
             Some(id) => id.clone(),
-            None => self.create(NETWORK, name, json!({"name": name})).await?,
+            None => self.create(NETWORK, name, json!({"name": name})),
         };
         let body = json!({"name": name, "network_id": network, "ip_version": 4, "cidr": wanted.subnet.to_string()});
         let subnet = match subnet {
             Some(found) => found.id.clone(),
-            None => self.create(SUBNET, name, body).await?,
+            None => self.create(SUBNET, name, body),
         };
         if interfaces(cloud, &network).is_empty() {
-            if self.is_real() {
-                let (path, body) = (
-                    format!("routers/{router}/add_router_interface"),
-                    json!({"subnet_id": subnet}),
-                );
-                let request = CloudRequest::put(CloudService::Network, path, body, format!("connect network `{name}`"));
-                match self.creator.session.call(&request).await {
-                    // The answer to an earlier attempt was lost.
-                    Err(CloudError::Refused { message, .. }) if message.contains("already") => {}
-                    outcome => drop(outcome?),
-                }
-            }
-            self.note(Create, "router interface", name, "missing");
+            self.add(
+                Create,
+                Service::RouterInterface,
+                [name, router, "missing"],
+                json!({"subnet_id": subnet}),
+            );
         }
-        Ok(subnet)
+        subnet
     }
 
-    async fn attach(
+    fn attach(
         &mut self,
         wanted: &LoadBalancer,
         cloud: &ObservedCloud,
         external: &str,
         address: Option<&NeutronFloatingIp>,
-    ) -> Result<(), CloudError> {
+    ) {
         let port = text(&self.balancer, "vip_port_id").to_owned();
         for other in &cloud.floating_ips {
             if Some(other) != address && other.port_id.as_ref() == Some(&port) {
-                self.update(other, json!({"port_id": null}), "leaves the load balancer")
-                    .await?;
+                self.update(other, json!({"port_id": null}), "leaves the load balancer");
             }
         }
         if let Some(address) = address {
@@ -242,12 +274,10 @@ impl Pass<'_> {
                     address,
                     json!({"description": ""}),
                     "the file names it, so it is never released",
-                )
-                .await?;
+                );
             }
             if address.port_id.as_ref() != Some(&port) {
-                self.update(address, json!({"port_id": port}), "not attached to the load balancer")
-                    .await?;
+                self.update(address, json!({"port_id": port}), "not attached to the load balancer");
             }
         } else {
             let name = mark::shared_resource(&self.cloud_spec.pool, None);
@@ -255,84 +285,71 @@ impl Pass<'_> {
                 FLOATING_IP,
                 &name,
                 json!({"floating_network_id": external, "port_id": port}),
-            )
-            .await?;
+            );
         }
-        self.release(cloud, address.map(|own| &own.address), &[port], UNUSED)
-            .await
+        self.release(cloud, address.map(|own| &own.address), &[&port], UNUSED);
     }
 
     /// Releases the balancer's floating IPs that are free or on these ports, but `kept`.
-    async fn release(
-        &mut self,
-        cloud: &ObservedCloud,
-        kept: Option<&String>,
-        ports: &[String],
-        why: &str,
-    ) -> Result<(), CloudError> {
-        for address in self.own(&cloud.floating_ips) {
-            if Some(&address.address) != kept && address.port_id.as_ref().is_none_or(|port| ports.contains(port)) {
-                self.delete(FLOATING_IP, &address.id, &address.address, why).await?;
+    fn release(&mut self, cloud: &ObservedCloud, kept: Option<&String>, ports: &[&str], why: &str) {
+        for own in self.own(&cloud.floating_ips) {
+            if Some(&own.address) != kept && own.port_id.as_deref().is_none_or(|port| ports.contains(&port)) {
+                self.add(
+                    Remove,
+                    Service::Neutron(FLOATING_IP),
+                    [&own.address, &own.id, why],
+                    Value::Null,
+                );
             }
         }
-        Ok(())
     }
 
-    async fn remove_balancer(&mut self, found: &Value, why: &str) -> Result<(), CloudError> {
-        self.balancer = found.clone();
-        self.remove(BALANCER, BALANCER.many, found, why).await
-    }
-
-    pub(super) async fn remove_frame(&mut self, cloud: &ObservedCloud, why: &str) -> Result<(), CloudError> {
-        let mut ports = Vec::new();
-        if self.has_octavia() {
-            for found in self.balancers().await? {
-                ports.push(text(&found, "vip_port_id").to_owned());
-                self.remove_balancer(&found, why).await?;
-            }
-        }
+    pub(super) fn remove_frame(&mut self, balancers: &[Value], cloud: &ObservedCloud, why: &'static str) {
+        self.prune(BALANCER, BALANCER.many, balancers, |_| Some(why));
         let named = match &self.cloud_spec.address {
             PoolAddress::Balancer(own) => Some(&own.floating_ip),
             _ => None,
         };
-        self.release(cloud, named, &ports, why).await?;
-        for network in self.own(&cloud.networks) {
-            for port in interfaces(cloud, &network.id) {
-                if self.is_real() {
-                    self.creator.disconnect_router(&port.device_id, &port.id).await?;
-                }
-                self.note(Remove, "router interface", &network.name, why);
+        let ports = Vec::from_iter(balancers.iter().map(|own| text(own, "vip_port_id")));
+        self.release(cloud, named, &ports, why);
+        self.remove_network(cloud, why);
+    }
+
+    fn remove_network(&mut self, cloud: &ObservedCloud, why: &str) {
+        for own in self.own(&cloud.networks) {
+            for port in interfaces(cloud, &own.id) {
+                self.add(
+                    Remove,
+                    Service::RouterInterface,
+                    [&own.name, &port.device_id, why],
+                    json!({"port_id": port.id}),
+                );
             }
-            self.delete(NETWORK, &network.id, &network.name, why).await?;
+            self.add(
+                Remove,
+                Service::Neutron(NETWORK),
+                [&own.name, &own.id, why],
+                Value::Null,
+            );
         }
-        Ok(())
     }
 
-    /// Returns the id of a new resource of Neutron.
-    async fn create(&mut self, kind: NeutronType, name: &str, mut body: Value) -> Result<String, CloudError> {
+    /// Returns what stands for the id of a new resource of Neutron.
+    fn create(&mut self, kind: NeutronType, name: &str, mut body: Value) -> String {
         body["description"] = mark::of_balancer(&self.cloud_spec.pool).into();
-        if self.is_real() {
-            body = self.creator.create(kind, name, fields(body), &[]).await?;
-        }
-        self.note(Create, kind.words, name, "missing");
-        Ok(text(&body, "id").to_owned())
+        text(
+            &self.add(Create, Service::Neutron(kind), [name, "", "missing"], body),
+            "id",
+        )
+        .to_owned()
     }
 
-    async fn update(&mut self, address: &NeutronFloatingIp, fields: Value, why: &str) -> Result<(), CloudError> {
-        if self.is_real() {
-            self.creator
-                .update(FLOATING_IP, &address.id, &address.address, &fields)
-                .await?;
-        }
-        self.note(Change, FLOATING_IP.words, &address.address, why);
-        Ok(())
-    }
-
-    async fn delete(&mut self, kind: NeutronType, id: &str, name: &str, why: &str) -> Result<(), CloudError> {
-        if self.is_real() {
-            self.creator.remove(kind, id).await?;
-        }
-        self.note(Remove, kind.words, name, why);
-        Ok(())
+    fn update(&mut self, own: &NeutronFloatingIp, fields: Value, why: &str) {
+        self.add(
+            Change,
+            Service::Neutron(FLOATING_IP),
+            [&own.address, &own.id, why],
+            fields,
+        );
     }
 }

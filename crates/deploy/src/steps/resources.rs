@@ -4,19 +4,21 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::error::DeployError;
+use crate::lock::held::Held;
 use crate::operator::Operator;
 use hoist_compose::Project;
 use hoist_hosts::{HostChanges, PortUse, Providers, ResourceAction, ResourceChange};
 
 /// The numbers of changed resources.
-pub(super) struct Updated {
+pub(crate) struct Updated {
     /// Counted as in the plan, including changes that are applied together with their hosts.
     pub planned: usize,
     pub done: usize,
 }
 
 /// Checks the changes of all providers, and applies those that do not depend on a host.
-pub(super) async fn update(
+pub(crate) async fn update(
+    _: &Held,
     project: &Project,
     operator: &Operator,
     providers: &Providers,
@@ -36,6 +38,7 @@ pub(super) async fn update(
 
 /// Opens and closes ports. Returns the number of changed rules.
 pub(crate) async fn update_ports(
+    _: &Held,
     operator: &Operator,
     providers: &Providers,
     ports: &PortUse,
@@ -52,7 +55,8 @@ pub(crate) async fn update_ports(
 }
 
 /// Removes the resources of a pool without hosts. Returns their number.
-pub(super) async fn remove(
+pub(crate) async fn remove(
+    _: &Held,
     project: &Project,
     operator: &Operator,
     providers: &Providers,

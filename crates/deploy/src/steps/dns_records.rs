@@ -1,18 +1,26 @@
-//! Tells the controller about hosts and planned work, and waits until it has changed the records of `x-pool.dns`.
+//! Runs the step for the records of `x-pool.dns`. It tells the controller about hosts and planned work, and waits until
+//! that has changed the records. In Designate, it changes them itself.
 
 mod addresses;
-mod designate;
+pub(crate) mod designate;
 
+use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+use super::resources;
 use crate::error::{DeployError, HostFailureCause};
+use crate::lock::held::Held;
 use crate::operator::Operator;
 use crate::polling::{Interrupted, interruptible};
-use hoist_engine::dns::{Dns, Situation, TTL};
+use crate::state::format;
+use hoist_compose::Project;
+use hoist_engine::Observation;
+use hoist_engine::dns::{Dns, MARKS_FORMAT, Situation, TTL, is_within};
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engine, EngineError};
 use hoist_hosts::{HostError, Providers};
+use hoist_plan::{dns_records, ingress};
 
 /// Covers the move of the controller to another host.
 const LIMIT: Duration = Duration::from_secs(90);
@@ -23,9 +31,9 @@ const SUBJECT: &str = "the DNS records";
 /// The records of a pool that has zones.
 #[derive(Clone, Copy)]
 pub(crate) struct Records<'a> {
-    pub operator: &'a Operator,
-    pub providers: &'a Providers,
-    pub manager: &'a Engine,
+    operator: &'a Operator,
+    providers: &'a Providers,
+    manager: &'a Engine,
 }
 
 pub(crate) enum Failure {
@@ -74,6 +82,9 @@ pub(crate) fn problems(found: &Situation, chosen: impl Fn(&String) -> bool) -> O
         let Some(cause) = own.problem() else { continue };
         by_cause.entry(cause).or_default().push(name);
         hints.insert(match (&own.error, zone.in_cloud) {
+            (Some(error), _) if error.to_lowercase().contains("quota") => {
+                "the zone is full: delete records or raise its quota; with `x-pool.address`, a name needs only two"
+            }
             (None, false) => "delete that record, and the pool adds its own within a minute",
             (None, true) => "delete that record, and run `hoist up`",
             (Some(_), false) => "fix the DNS server, or correct `x-pool.dns` and run `hoist up`; the pool keeps trying",
@@ -88,7 +99,7 @@ pub(crate) fn problems(found: &Situation, chosen: impl Fn(&String) -> bool) -> O
     (!reasons.is_empty()).then(|| error(reasons.join("; "), &Vec::from_iter(hints).join("; ")))
 }
 
-pub(crate) fn warn(operator: &Operator, problem: Option<HostError>) {
+fn warn(operator: &Operator, problem: Option<HostError>) {
     if let Some(own) = problem {
         operator
             .events
@@ -96,9 +107,45 @@ pub(crate) fn warn(operator: &Operator, problem: Option<HostError>) {
     }
 }
 
+/// Returns the number of changed names, and the error with which `up` ends after its other work: a name of the file,
+/// in a zone of the file, does not lead to the pool. Other problems are warnings.
+pub(crate) async fn settle(
+    records: Option<Records<'_>>,
+    project: &Project,
+    before: &Observation,
+    checks_all: bool,
+) -> Result<(usize, Option<HostError>), DeployError> {
+    let Some(records) = records.filter(|own| !own.operator.interrupt.is_cancelled()) else {
+        return Ok((0, None));
+    };
+    let (operator, is_strict) = (records.operator, checks_all && !project.notify.zones.is_empty());
+    let found = match Box::pin(records.follow(checks_all)).await {
+        Err(Failure::Other(error)) if is_strict => return Ok((0, Some(error))),
+        Err(Failure::Other(error)) => {
+            warn(operator, Some(error));
+            return Ok((0, None));
+        }
+        outcome => outcome?,
+    };
+    let done = AtomicUsize::new(0);
+    for change in dns_records::made(&before.unattended.dns, &found) {
+        resources::report(operator, &done, change);
+    }
+    let fails = |name: &String| {
+        let mut routes = project.services.values().flat_map(|own| &own.ingress);
+        is_strict
+            && !found.is_settled(name)
+            && routes.any(|own| own.hosts.contains(name) || own.options.redirect_from.contains(name))
+            && project.notify.zones.iter().any(|zone| is_within(name, &zone.name))
+    };
+    warn(operator, problems(&found, |name| !fails(name)));
+    Ok((done.into_inner(), problems(&found, fails)))
+}
+
 impl<'a> Records<'a> {
     /// Returns `None` if the pool has no zones.
     pub(crate) async fn of(
+        _: &Held,
         operator: &'a Operator,
         providers: &'a Providers,
         manager: Option<&'a Engine>,
@@ -120,7 +167,7 @@ impl<'a> Records<'a> {
     }
 
     /// Makes the records follow routes and hosts. Without `checks_all`, it trusts what the cluster says of them.
-    pub(crate) async fn follow(self, checks_all: bool) -> Result<Situation, Failure> {
+    async fn follow(self, checks_all: bool) -> Result<Situation, Failure> {
         let (nodes, hosts) = (
             self.manager.nodes().await?,
             self.providers.list().await.map_err(Failure::Other)?,
@@ -148,7 +195,7 @@ impl<'a> Records<'a> {
             }
         };
         let stored = self.manager.change_dns(enter).await?;
-        if checks_all && crate::pool::address::of(&nodes).is_none() {
+        if checks_all && ingress::address::of(&nodes).is_none() {
             let lacks = |name: &str| {
                 let mut own = nodes.iter().filter(|node| node.host_name() == name);
                 !known.contains_key(name) && own.any(|node| stored.addresses.get(&node.id) == Some(&None))
@@ -166,8 +213,19 @@ impl<'a> Records<'a> {
         self.apply(checks_all).await
     }
 
+    /// Does the same after a change of hosts. Problems are only warnings.
+    pub(crate) async fn follow_hosts(self) -> Result<(), DeployError> {
+        match self.follow(false).await {
+            Ok(found) => warn(self.operator, problems(&found, |_| true)),
+            Err(Failure::Other(error)) => warn(self.operator, Some(error)),
+            Err(interrupted) => return Err(interrupted.into()),
+        }
+        Ok(())
+    }
+
     async fn apply(self, checks_all: bool) -> Result<Situation, Failure> {
         let found = self.situation().await?;
+        format::raise(self.manager, MARKS_FORMAT).await?;
         let in_cloud = designate::settle(self.manager, self.providers, &found, checks_all);
         interruptible(
             &self.operator.interrupt,

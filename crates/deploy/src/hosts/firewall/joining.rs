@@ -5,9 +5,9 @@ use std::net::IpAddr;
 
 use futures_util::future::{join_all, try_join_all};
 
-use super::{CLUSTER, DesiredRules, has_kind};
 use crate::error::DeployError;
 use crate::operator::Operator;
+use crate::pool::firewall::{CLUSTER, DesiredRules, has_kind};
 use crate::pool::settings::settings;
 use hoist_bootstrap::firewall::{self, Loaded, Rules};
 use hoist_bootstrap::{BootstrapError, ReadyHost};
