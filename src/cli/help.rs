@@ -46,10 +46,9 @@ const SCOPES: [(&str, &str); 7] = [
     ("strict all_resources", "up,plan,create,config"),
     ("compatibility", "up,plan,create,scale,run,build,config"),
     (
-        "dry_run",
-        "up,down,create,scale,start,stop,restart,kill,pause,unpause,rm,build,pull,push,watch,exec,run,cp,debug,export,\
-         commit,promote,upgrade,rollback,rebalance,drill,history prune,volumes move,image prune,image push,image rm,\
-         image to-glance",
+        "yes",
+        "up,down,create,scale,rm,promote,upgrade,rollback,restore,recover,hosts up,hosts drain,hosts patch,hosts rm,\
+         pki migrate,volumes move,backup restore",
     ),
     (
         "parallel",
@@ -66,6 +65,10 @@ const SCOPES: [(&str, &str); 7] = [
     ),
 ];
 
+/// The commands that change nothing. The help of all others shows `--dry-run`.
+const READING: &str = "wait,status,ps,top,stats,traffic,events,port,images,ls,logs,image ls,hosts ls,hosts survive,\
+    pki status,volumes ls,diff,audit,jobs ls,backup ls,plan,config,completion,version";
+
 /// The global options that only `--help` shows.
 const RARE: [&str; 6] = [
     "project_directory",
@@ -79,7 +82,9 @@ const RARE: [&str; 6] = [
 /// Returns the commands as the help and the manual pages show them.
 pub fn command() -> Command {
     let mut root = Arguments::command();
-    for (options, users) in SCOPES {
+    let mut changing = paths(&root);
+    changing.retain(|path| !READING.split(',').any(|own| own == path));
+    for (options, users) in SCOPES.into_iter().chain([("dry_run", &*changing.join(","))]) {
         for id in options.split(' ') {
             let option = root
                 .get_arguments()
@@ -100,6 +105,15 @@ pub fn command() -> Command {
     let template =
         format!("{{about}}\n\n{{usage-heading}} {{usage}}\n\n{{before-help}}{heading}\n{{options}}{{after-help}}");
     root.before_help(short).before_long_help(long).help_template(template)
+}
+
+/// Returns the commands that have no subcommands, such as `up` and `hosts rm`.
+fn paths(parent: &Command) -> Vec<String> {
+    let of_one = |one: &Command| match one.has_subcommands() {
+        true => Vec::from_iter(paths(one).iter().map(|rest| format!("{} {rest}", one.get_name()))),
+        false => vec![one.get_name().to_owned()],
+    };
+    parent.get_subcommands().flat_map(of_one).collect()
 }
 
 fn with_option(command: Command, path: &str, option: &clap::Arg) -> Command {
@@ -185,6 +199,51 @@ mod tests {
             short.lines().count() <= 60 && short.lines().all(|line| line.len() <= WIDTH),
             "{short}"
         );
+    }
+
+    #[test]
+    fn each_option_has_one_name_in_the_help_and_keeps_its_others() {
+        for command in [
+            "hosts rm",
+            "hosts down",
+            "restore",
+            "backup restore",
+            "pki rotate",
+            "unlock",
+        ] {
+            assert!(
+                help(&format!("hoist {command} -h")).contains("  --dry-run"),
+                "{command}"
+            );
+        }
+        assert!(!help("hoist ps --help").contains("--dry-run"));
+        for (command, twin, value) in [
+            ("up", "--confirm-upgrade", ""),
+            ("up", "--rollback", ""),
+            ("upgrade a b", "--timeout", "90s"),
+            ("hosts drain a", "--timeout", "90"),
+            ("hosts rm a", "-t", "90"),
+            ("hosts patch --os", "--timeout", "90"),
+        ] {
+            assert!(
+                !help(&format!("hoist {command} --help")).contains(&format!("  {twin}")),
+                "{twin}"
+            );
+            let line = format!("hoist {command} {twin} {value}");
+            Arguments::command()
+                .try_get_matches_from(line.split_whitespace())
+                .unwrap();
+        }
+        for line in [
+            "hoist up -dy --wait-timeout 90",
+            "hoist down -vy --wait-timeout 1m30s",
+            "hoist hosts drain a --yes --wait-timeout 2m --ssh-timeout 30",
+            "hoist upgrade a b --wait-timeout 90",
+            "hoist status --format table",
+            "hoist ps --format text",
+        ] {
+            Arguments::command().try_get_matches_from(line.split(' ')).unwrap();
+        }
     }
 
     #[test]

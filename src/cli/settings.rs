@@ -94,6 +94,8 @@ pub struct Settings {
     pub all_resources: bool,
     /// The command must change nothing.
     pub dry_run: bool,
+    /// Each question counts as agreed to.
+    pub yes: bool,
     /// The value of `HOIST_WAIT`: the default of `--wait`.
     pub wait: bool,
     parallel: usize,
@@ -159,6 +161,7 @@ impl Settings {
             strict: arguments.strict,
             all_resources: arguments.all_resources,
             dry_run: arguments.dry_run,
+            yes: arguments.yes,
             wait: environment.get("HOIST_WAIT").is_some_and(is_true),
             parallel: parallel(arguments.parallel),
             progress_stream: if arguments.progress_on_stdout {
@@ -226,7 +229,9 @@ impl Settings {
 
     /// Returns the output of the command.
     pub fn output(&self) -> Output {
-        Output::standard(self.ansi, self.progress == ProgressMode::Quiet).naming(self.env.as_deref())
+        Output::standard(self.ansi, self.progress == ProgressMode::Quiet)
+            .naming(self.env.as_deref())
+            .agreeing(self.yes)
     }
 
     /// Returns the progress display for a command that changes something.

@@ -42,7 +42,7 @@ enum BackupCommand {
     /// Restore volumes or paths, and start their services.
     ///
     /// Writes only data that is lost, unless you add `--replace`.
-    /// After an interruption, run the same command again.
+    /// After an interruption, run the same command again. `hoist restore` rebuilds a whole pool.
     Restore {
         /// Volume or path, as the Compose file names it
         #[arg(value_name = "VOLUME", required = true)]

@@ -12,6 +12,8 @@ use hoist_deploy::commands::inspect;
 use hoist_deploy::commands::selection::unless_failed;
 
 /// List the image of each container.
+///
+/// `hoist image ls` lists the images that the hosts have.
 #[derive(Debug, Args)]
 pub struct ImagesArguments {
     #[command(flatten)]

@@ -35,8 +35,8 @@ pub struct DownArguments {
     /// data
     #[arg(long, conflicts_with = "services")]
     hosts: bool,
-    /// Continue even if hosts do not answer, or if other projects run or have data on the removed
-    /// hosts
+    /// Continue even if hosts do not answer. With `--hosts`, also if DNS records stay, or if other
+    /// services or projects use the hosts: their data on servers and local hosts is lost
     #[arg(long, requires = "deletes")]
     force: bool,
     /// Remove images from the hosts: `local` for services without `image`, `all` for all services

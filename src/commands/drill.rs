@@ -49,8 +49,8 @@ pub struct DrillArguments {
     /// Seconds that the fault of a host lasts
     #[arg(long, value_name = "SECONDS", default_value = "30")]
     fault_duration: u64,
-    /// Seconds to wait until the twin has recovered from a fault by itself
-    #[arg(long, value_name = "SECONDS", default_value = "120")]
+    /// Time to wait until the twin has recovered from a fault by itself
+    #[arg(long, value_name = "TIME", default_value = "2m", value_parser = crate::cli::options::time::seconds)]
     recovery_timeout: u64,
     /// Output format
     #[arg(long, value_enum, default_value = "text", value_name = "FORMAT")]

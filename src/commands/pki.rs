@@ -53,12 +53,10 @@ enum PkiCommand {
     /// Encrypt the CA key on this machine
     #[command(after_help = PROTECT_EXAMPLES)]
     Protect(ProtectArguments),
-    /// Remove the CA key from the hosts of a pool created by an older version of Hoist
-    Migrate {
-        /// Run the steps after showing them
-        #[arg(short, long)]
-        yes: bool,
-    },
+    /// Remove the CA key from the hosts of a pool created by an older version of Hoist.
+    ///
+    /// Shows the steps; `--yes` runs them.
+    Migrate,
 }
 
 #[derive(Debug, Args)]
@@ -99,7 +97,7 @@ pub async fn pki(arguments: PkiArguments, settings: &Settings, output: &Output) 
         PkiCommand::Rotate { ca: true, .. } => Rotation::Ca,
         PkiCommand::Rotate { hosts, .. } => Rotation::Hosts(hosts),
         PkiCommand::Revoke { operators } => Rotation::Revoke(operators),
-        PkiCommand::Migrate { yes } => return migrate(yes && !settings.dry_run, &project, settings, output).await,
+        PkiCommand::Migrate => return migrate(&project, settings, output).await,
         PkiCommand::Status { format } => {
             let identities = status::status(&project, &reader).await?;
             output.data(&format.choose(ui::pki::status(&identities), ui::pki::status_json(&identities))?);
@@ -172,13 +170,13 @@ pub(super) async fn check_known(
     })
 }
 
-async fn migrate(yes: bool, project: &Project, settings: &Settings, output: &Output) -> Result<(), CliError> {
+async fn migrate(project: &Project, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let Some(migration) = migrate::plan(project, &settings.read_only_operator(output)).await? else {
         output.remark(&format!("pool `{}` needs no migration", project.pool.name));
         return Ok(());
     };
     output.data(&ui::pki::migration(&migration));
-    if !yes {
+    if !settings.yes || settings.dry_run {
         output.remark("nothing was changed; use `--yes` to carry out the steps");
         return Ok(());
     }

@@ -10,7 +10,8 @@ use hoist_deploy::commands::service_images;
 
 /// Push built images to their registries.
 ///
-/// Applies to services with both `build` and `image`, and includes `build.tags`.
+/// Applies to services with both `build` and `image`, and includes `build.tags`. `hoist image push`
+/// sends images to the hosts.
 #[derive(Debug, Args)]
 pub struct PushArguments {
     /// Limit to these services

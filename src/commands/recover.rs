@@ -14,16 +14,13 @@ use hoist_deploy::Operator;
 /// Shows the recovery steps; `--yes` runs them. One remaining manager becomes the only manager and
 /// keeps its services, configs, secrets and history. Then the other hosts rejoin, and missing
 /// services start. If you can start the lost managers, do that instead: the cluster then recovers
-/// by itself.
+/// by itself. If all hosts are lost, use `hoist restore`.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: hoist recover --yes")]
 pub struct RecoverArguments {
     /// Host with the state to keep [default: the host with the newest state]
     #[arg(value_name = "HOST")]
     host: Option<String>,
-    /// Run the recovery steps
-    #[arg(short, long)]
-    yes: bool,
 }
 
 /// Loads the project and restores the cluster of its pool, or shows the steps.
@@ -31,7 +28,7 @@ pub async fn recover(arguments: RecoverArguments, settings: &Settings, output: &
     let project = project::load_to_deploy(settings, output)?;
     let from = arguments.host.as_deref();
     let pool = project.pool.name.clone();
-    let recovered = if arguments.yes && !settings.dry_run {
+    let recovered = if settings.yes && !settings.dry_run {
         let progress = settings.progress(output);
         let operator = settings.operator(progress.events(), None);
         let outcome = hoist_deploy::commands::recover::recover(project, &operator, from).await;

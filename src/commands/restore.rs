@@ -20,7 +20,7 @@ use hoist_deploy::commands::save_file::inventory::lost_volumes;
 ///
 /// Without `--volume`, only `x-hosts`, `x-pool` and `x-openstack` of the Compose file apply. Hoist
 /// verifies the whole backup first, and never replaces existing projects or data. After an
-/// interruption, run the same command again.
+/// interruption, run the same command again. `hoist backup restore` fills single volumes.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("key").required(true)), after_help = "\
 Examples:

@@ -17,7 +17,7 @@ use hoist_deploy::commands::lifecycle;
 pub struct RmArguments {
     #[command(flatten)]
     replicas: ReplicaArguments,
-    /// Remove without asking
+    /// Remove without asking, like `--yes`
     #[arg(short, long)]
     force: bool,
     /// Stop running replicas first
@@ -56,7 +56,7 @@ pub async fn rm(arguments: RmArguments, settings: &Settings, output: &Output) ->
         return Ok(());
     }
     output.data(&format!("Going to remove {}", names.join(", ")));
-    if !(arguments.force || dry_run || is_confirmed(&operator, output).await?) {
+    if !(arguments.force || settings.yes || dry_run || is_confirmed(&operator, output).await?) {
         return Ok(());
     }
     let progress = settings.progress(output);
@@ -66,7 +66,7 @@ pub async fn rm(arguments: RmArguments, settings: &Settings, output: &Output) ->
 
 /// Asks for a confirmation. The end of the input means no.
 async fn is_confirmed(operator: &Operator, output: &Output) -> Result<bool, CliError> {
-    output.message("Continue? [y/N]");
+    output.message(&output.question("Continue?"));
     let (sender, answer) = tokio::sync::oneshot::channel();
     // After Ctrl-C, the runtime would wait for a blocked thread of its own pool.
     std::thread::spawn(move || sender.send(std::io::stdin().lines().next()).is_ok());

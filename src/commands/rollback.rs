@@ -15,7 +15,7 @@ use hoist_plan::operations::in_service::Decision;
 /// After a failed change, the project returns to its last applied revision. An upgraded service gets
 /// its previous image, environment and number of replicas. Replicas are replaced according to
 /// `deploy.rollback_config`. If a replica does not start, the rollback stops; run the same command to
-/// try again.
+/// try again. Data stays as it is: `hoist backup restore` brings that back.
 #[derive(Debug, Args)]
 #[command(after_help = "\
 Examples:

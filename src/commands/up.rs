@@ -61,13 +61,13 @@ pub struct UpArguments {
     batch_size: Option<NonZeroU64>,
     /// With `--upgrade`: pause between batches, such as 500ms or 1m [default:
     /// `deploy.update_config.delay`]
-    #[arg(long, value_name = "TIME", value_parser = crate::commands::upgrade::parse_duration)]
+    #[arg(long, value_name = "TIME", value_parser = crate::cli::options::time::duration)]
     interval: Option<Duration>,
     /// Confirm earlier in-service upgrades, like `hoist confirm`; changes nothing else
-    #[arg(long, conflicts_with_all = ["upgrade", "force_upgrade", "rollback"])]
+    #[arg(long, hide = true, conflicts_with_all = ["upgrade", "force_upgrade", "rollback"])]
     confirm_upgrade: bool,
     /// Roll back in-service upgrades, like `hoist rollback`; changes nothing else
-    #[arg(long, conflicts_with_all = ["upgrade", "force_upgrade"])]
+    #[arg(long, hide = true, conflicts_with_all = ["upgrade", "force_upgrade"])]
     rollback: bool,
     /// Drain and replace hosts whose image or other creation settings changed, one at a time
     #[arg(long)]

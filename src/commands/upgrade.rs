@@ -8,11 +8,11 @@ use clap::Args;
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
 use crate::cli::options::lock::LockArguments;
+use crate::cli::options::time;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
 use crate::ui::rolling as shown;
-use hoist_compose::units;
 use hoist_deploy::commands::rolling_upgrade::{BATCH, RollingUpgrade};
 use hoist_plan::operations::rolling::UpgradeRequest;
 
@@ -21,7 +21,8 @@ use hoist_plan::operations::rolling::UpgradeRequest;
 /// OLD is a running service, and NEW is a service in the Compose files. Hoist starts a batch of
 /// NEW, waits until it is healthy, and then stops surplus replicas of OLD. Run the same command to
 /// continue an interrupted upgrade, or `hoist upgrade NEW OLD` to revert it. If a batch fails,
-/// `deploy.update_config.failure_action` of NEW applies.
+/// `deploy.update_config.failure_action` of NEW applies. For a new version of the same service, use
+/// `hoist up`, or `hoist up --upgrade` to keep the previous one until `hoist confirm`.
 #[derive(Debug, Args)]
 #[command(after_help = "Example: hoist upgrade shop-1 shop-2 --scale 5 --cleanup")]
 pub struct UpgradeArguments {
@@ -36,13 +37,13 @@ pub struct UpgradeArguments {
     #[arg(long, value_name = "N")]
     scale: Option<NonZeroU64>,
     /// Pause after each batch, such as 500ms or 1m
-    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = parse_duration)]
+    #[arg(long, value_name = "TIME", default_value = "2s", value_parser = time::duration)]
     interval: Duration,
     /// Add the names of OLD as network aliases of NEW
     #[arg(long, value_name = "BOOLEAN", default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     update_links: bool,
     /// Accepted for compatibility; `upgrade` always waits
-    #[arg(long)]
+    #[arg(long, hide = true)]
     wait: bool,
     /// Pull the image of NEW even if the hosts have it
     #[arg(long)]
@@ -50,8 +51,8 @@ pub struct UpgradeArguments {
     /// Remove OLD at the end
     #[arg(long)]
     cleanup: bool,
-    /// Time to wait until a batch is healthy, such as 90s or 10m
-    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = parse_duration)]
+    /// Time to wait until a batch is healthy
+    #[arg(long = "wait-timeout", alias = "timeout", value_name = "TIME", default_value = "10m", value_parser = time::duration)]
     timeout: Duration,
     /// Show the steps without running them
     #[arg(long)]
@@ -102,9 +103,4 @@ pub async fn upgrade(arguments: UpgradeArguments, settings: &Settings, output: &
     let outcome = hoist_deploy::commands::rolling_upgrade::rolling_upgrade(project, &operator, &request).await;
     progress.finish();
     Ok(outcome?)
-}
-
-/// Parses a duration as written in Compose files.
-pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
-    units::parse_duration(text).ok_or_else(|| format!("`{text}` is not a duration such as 500ms, 30s or 1m30s"))
 }

@@ -55,6 +55,7 @@ pub struct Capabilities {
 pub struct Output {
     /// Whether the operator sees it on the streams of this process, and so can answer a question.
     is_standard: bool,
+    agrees_to_all: bool,
     quiet: bool,
     stdout: Capabilities,
     stderr: Capabilities,
@@ -141,6 +142,7 @@ impl Output {
         };
         Output {
             is_standard: false,
+            agrees_to_all: false,
             quiet,
             stdout,
             stderr,
@@ -451,7 +453,7 @@ impl Dialogue for Output {
     }
 
     fn agrees(&self, question: &str) -> bool {
-        if !self.can_ask() {
+        if self.agrees_to_all || !self.can_ask() {
             return true;
         }
         // The region would be drawn over the answer.

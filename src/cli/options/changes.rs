@@ -36,9 +36,6 @@ pub struct ChangeOptions {
     /// Start this volume or path without its data if its host is lost
     #[arg(long, value_name = "VOLUME")]
     start_empty: Vec<String>,
-    /// Recreate changed volumes without asking, like `--recreate-volumes`; their data is lost
-    #[arg(short, long)]
-    yes: bool,
     #[command(flatten)]
     orphans: OrphanOptions,
 }
@@ -83,7 +80,7 @@ impl ChangeOptions {
             scale: self.scale.iter().cloned().collect(),
             force_recreate: self.force_recreate,
             no_recreate: self.no_recreate,
-            recreate_volumes: self.recreate_volumes || self.yes,
+            recreate_volumes: self.recreate_volumes || settings.yes,
             start_empty: self.start_empty.clone(),
             ..self.orphans.resolve(settings)?
         })

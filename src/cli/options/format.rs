@@ -54,7 +54,10 @@ impl ValueParserFactory for TableFormat {
 pub struct TableFormatParser;
 
 fn named_formats() -> [PossibleValue; 2] {
-    [PossibleValue::new("table").alias("pretty"), PossibleValue::new("json")]
+    [
+        PossibleValue::new("table").aliases(["pretty", "text"]),
+        PossibleValue::new("json"),
+    ]
 }
 
 impl TypedValueParser for TableFormatParser {
@@ -87,8 +90,8 @@ impl TypedValueParser for TableFormatParser {
 /// Formats of commands that print text.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum TextFormat {
-    // `docker compose version` uses the other name.
-    #[value(alias = "pretty")]
+    // `docker compose version` says `pretty`.
+    #[value(aliases = ["pretty", "table"])]
     Text,
     Json,
 }
@@ -119,7 +122,7 @@ impl RequestedFormat {
     pub fn of_variables(&self) -> Self {
         match self {
             RequestedFormat::Other(word) => match word.to_lowercase().as_str() {
-                "table" | "pretty" => RequestedFormat::Default,
+                "table" | "pretty" | "text" => RequestedFormat::Default,
                 other => other.into(),
             },
             known => known.clone(),

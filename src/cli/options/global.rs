@@ -41,6 +41,10 @@ pub struct GlobalArguments {
     /// Show the changes without making them
     #[arg(long, global = true)]
     pub dry_run: bool,
+    /// Answer yes to all questions, also about deleting data: `up` and `create` recreate changed
+    /// volumes
+    #[arg(short, long, global = true)]
+    pub yes: bool,
     /// Number of steps that work at the same time; -1 means no limit [default: 24] [env:
     /// COMPOSE_PARALLEL_LIMIT]
     #[arg(long, global = true, value_name = "N", allow_negative_numbers = true)]
@@ -75,8 +79,8 @@ pub struct GlobalArguments {
     /// Send images from this machine to each host, instead of letting hosts pass them on
     #[arg(long, global = true)]
     pub no_relay: bool,
-    /// Seconds to wait until a host answers SSH
-    #[arg(long, global = true, default_value_t = 120, value_name = "SECONDS")]
+    /// Time to wait until a host answers SSH
+    #[arg(long, global = true, default_value = "2m", value_name = "TIME", value_parser = super::time::seconds)]
     pub ssh_timeout: u64,
     /// Print plain and JSON progress on stdout. Only `COMPOSE_STATUS_STDOUT` sets it.
     #[arg(skip)]

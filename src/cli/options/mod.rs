@@ -11,4 +11,5 @@ pub mod lock;
 pub mod process;
 pub mod replica;
 pub mod scope;
+pub mod time;
 pub mod waiting;

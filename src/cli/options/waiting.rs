@@ -8,11 +8,19 @@ use crate::cli::settings::Settings;
 use hoist_deploy::event::Events;
 use hoist_deploy::operator::Operator;
 
+/// The same limit for commands that empty hosts.
+#[derive(Debug, Args)]
+pub struct HostWait {
+    /// Time to wait until a host is empty, or is back [default: 10m]
+    #[arg(long, alias = "timeout", short_alias = 't', value_name = "TIME", value_parser = super::time::seconds)]
+    pub wait_timeout: Option<u64>,
+}
+
 /// Wait options of these commands.
 #[derive(Debug, Default, Args)]
 pub struct WaitFlags {
-    /// Seconds to wait until a service has started or stopped [default: 600]
-    #[arg(long, value_name = "SECONDS")]
+    /// Time to wait until a service has started or stopped [default: 10m]
+    #[arg(long, value_name = "TIME", value_parser = super::time::seconds)]
     wait_timeout: Option<u64>,
     #[command(flatten)]
     lock: LockArguments,

@@ -3,6 +3,7 @@
 use clap::Args;
 
 use crate::cli::error::CliError;
+use crate::cli::options::waiting::HostWait;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
 use hoist_compose::Project;
@@ -30,9 +31,8 @@ pub struct DrainArguments {
     /// Names of the hosts, as in `hoist hosts ls`
     #[arg(required = true, value_name = "HOST")]
     names: Vec<String>,
-    /// Seconds to wait until a host is empty [default: 600]
-    #[arg(short, long, value_name = "SECONDS")]
-    timeout: Option<u64>,
+    #[command(flatten)]
+    waiting: HostWait,
 }
 
 #[derive(Debug, Args)]
@@ -62,17 +62,18 @@ pub struct HostsRmArguments {
     /// Names of the hosts, as in `hoist hosts ls`
     #[arg(required = true, value_name = "HOST")]
     names: Vec<String>,
-    /// Remove hosts even if their named volumes would be lost
+    /// Remove hosts even if they have data or do not answer, or if the cluster has no manager. The
+    /// data of any project on a server or a local host is lost
     #[arg(long)]
     force: bool,
-    /// Seconds to wait until a host is empty [default: 600]
-    #[arg(short, long, value_name = "SECONDS")]
-    timeout: Option<u64>,
+    #[command(flatten)]
+    waiting: HostWait,
 }
 
 #[derive(Debug, Args)]
 pub struct HostsDownArguments {
-    /// Remove hosts even if projects run on them
+    /// Remove the hosts even if projects run on them, if hosts do not answer, or if DNS records stay.
+    /// The data of all projects on servers and local hosts is lost, also that of other projects
     #[arg(long)]
     force: bool,
 }
@@ -120,7 +121,7 @@ pub async fn drain(
     }
     let story = async |operator: &Operator| manage_hosts::drain(project, operator, &arguments.names).await;
     let words = command_text::of("hosts drain", &[], &arguments.names);
-    shown(project, &words, settings, output, arguments.timeout, story).await
+    shown(project, &words, settings, output, arguments.waiting.wait_timeout, story).await
 }
 
 /// Activates drained hosts.
@@ -192,7 +193,7 @@ pub async fn rm(
     let story =
         async |operator: &Operator| manage_hosts::remove(project, operator, &arguments.names, arguments.force).await;
     let words = command_text::of("hosts rm", &[("--force", arguments.force)], &arguments.names);
-    shown(project, &words, settings, output, arguments.timeout, story).await
+    shown(project, &words, settings, output, arguments.waiting.wait_timeout, story).await
 }
 
 /// Removes all hosts of the Compose files.

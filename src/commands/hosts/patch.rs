@@ -6,6 +6,7 @@ use crate::cli::dry_run;
 use crate::cli::error::CliError;
 use crate::cli::options::format::TableFormat;
 use crate::cli::options::lock::LockArguments;
+use crate::cli::options::waiting::HostWait;
 use crate::cli::settings::Settings;
 use crate::ui::host_patches as shown;
 use crate::ui::output::Output;
@@ -42,9 +43,8 @@ pub struct PatchArguments {
     /// Output format of `--check`; can also be a Go template
     #[arg(long, default_value = "table", value_name = "FORMAT", conflicts_with_all = ["os", "engine", "reboot"])]
     format: TableFormat,
-    /// Seconds to wait until a host is empty, has rebooted, or serves again [default: 600]
-    #[arg(short, long, value_name = "SECONDS")]
-    timeout: Option<u64>,
+    #[command(flatten)]
+    waiting: HostWait,
     #[command(flatten)]
     lock: LockArguments,
 }
@@ -83,7 +83,7 @@ pub async fn patch(
         );
     }
     let progress = settings.progress(output);
-    let operator = (arguments.lock).apply(settings.operator(progress.events(), arguments.timeout));
+    let operator = (arguments.lock).apply(settings.operator(progress.events(), arguments.waiting.wait_timeout));
     let outcome = patch_hosts::patch(project, &operator, &arguments.names, &request).await;
     progress.finish();
     Ok(outcome?)

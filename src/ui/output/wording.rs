@@ -27,9 +27,14 @@ impl Output {
         }
     }
 
+    pub(crate) fn agreeing(self, agrees_to_all: bool) -> Self {
+        Output { agrees_to_all, ..self }
+    }
+
     pub(crate) fn question(&self, question: &str) -> String {
         let start = self.environment.as_ref().map(|name| format!("Environment `{name}`: "));
-        format!("{}{question} [y/N]", start.unwrap_or_default())
+        let option = "(`--yes` answers all questions, also about data)";
+        format!("{}{question} {option} [y/N]", start.unwrap_or_default())
     }
 
     pub(super) fn without_secrets(&self, text: &str) -> String {

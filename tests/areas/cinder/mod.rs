@@ -257,13 +257,8 @@ volumes: {data: {driver: cinder, driver_opts: {size: 1}}}
         &["the replaced data is snapshot"],
     );
     assert_eq!(files(), "of-app\n");
-    let mut terminal =
-        crate::shared::terminal::Terminal::start(lab.command_in("project", &["down", "--volumes", "app"]));
-    terminal
-        .shows("1 GiB in Cinder; the last backup is")
-        .shows("[y/N]")
-        .answer("y")
-        .exits(0);
+    let mut terminal = crate::shared::terminal::Terminal::start(lab.command_in("project", &["down", "-vy", "app"]));
+    terminal.shows("1 GiB in Cinder; the last backup is").exits(0);
     lab.hoist(&["backup", "restore", "data"])
         .fails(2, &["`--replace`", "`hoist up --no-start`"]);
     lab.says(&["up", "--no-start"], &["starts empty, although"]);

@@ -108,6 +108,7 @@ fn outage_needs_a_yes_on_a_terminal(project: &Project) {
         let mut terminal = Terminal::start(up);
         terminal
             .shows("do not answer during its update")
+            .shows("`--yes`")
             .shows("[y/N]")
             .answer(answer)
             .exits(code);
