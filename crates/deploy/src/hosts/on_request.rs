@@ -19,6 +19,7 @@ use hoist_hosts::groups::difference;
 use hoist_hosts::{Host, ProviderKind};
 use hoist_plan::resources::host_data::HostData;
 
+/// Fails if any host has.
 pub fn ended(failed: Vec<HostFailure>, total: usize) -> Result<(), DeployError> {
     if failed.is_empty() {
         return Ok(());
