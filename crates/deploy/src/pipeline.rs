@@ -1,7 +1,7 @@
 //! The stages of every command that changes what runs. Commands differ only in their planner.
 //!
 //! A command makes two plans, for hosts and then for services, and `executor` runs both. A dry run has no lock, and so
-//! no executor: it goes on as if the hosts had changed, and ends with the second plan.
+//! no executor: it continues as if the hosts had changed, and ends with the second plan.
 
 mod address;
 mod builds;

@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 use tokio::time::Instant;
 
+use super::records::Edit;
 use super::{Answer, Provider};
 use hoist_engine::dns::{Record, TTL};
 use hoist_engine::error::cause_chain;
@@ -29,7 +30,7 @@ pub(super) struct Cloudflare {
     /// That of the zone's records.
     path: OnceCell<String>,
     /// The calls that are not sent again for now, each with the end of that and its error. `None`: any call.
-    refused: Mutex<BTreeMap<Option<[Vec<Record>; 2]>, (Instant, String)>>,
+    refused: Mutex<BTreeMap<Option<Edit>, (Instant, String)>>,
 }
 
 fn record(listed: &Value) -> Record {
@@ -53,7 +54,7 @@ impl Cloudflare {
         })
     }
 
-    fn check(&self, change: &Option<[Vec<Record>; 2]>) -> Result<(), String> {
+    fn check(&self, change: &Option<Edit>) -> Result<(), String> {
         let mut refused = self.refused.lock();
         refused.retain(|_, (until, _)| *until > Instant::now());
         refused.get(change).map_or(Ok(()), |(_, error)| Err(error.clone()))

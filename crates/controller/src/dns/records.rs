@@ -95,7 +95,7 @@ pub async fn observe(provider: &dyn Provider, zone: &str, owner: &str, name: &st
 }
 
 /// The records to add, and then those to remove.
-type Edit = [Vec<Record>; 2];
+pub(super) type Edit = [Vec<Record>; 2];
 
 #[derive(Clone, Copy)]
 pub(super) struct Name<'a> {
@@ -185,7 +185,7 @@ impl Name<'_> {
         );
         let old_marks = Vec::from_iter(marks.into_iter().filter(|own| !wanted.contains(own)).cloned());
         let mut edits = if addresses.iter().any(exists) {
-            // A dead host must also leave a zone that has no room for a new mark.
+            // A dead host must also leave a zone that is too full for a new mark.
             vec![[Vec::new(), gone], [add, old_marks]]
         } else {
             vec![[add, [gone, old_marks].concat()]]

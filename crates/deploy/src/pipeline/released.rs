@@ -136,6 +136,8 @@ impl Command<'_> {
 
 const PLANNED: &str = "the plan comes first";
 
+type Answer = oneshot::Sender<Result<usize, DeployError>>;
+
 enum Request {
     Plan,
     Run,
@@ -146,7 +148,7 @@ struct Forward<'a, P: ReleasedPlanner> {
     planner: &'a P,
     contents: Contents,
     choose: &'a (dyn Fn(&Project, &PoolSurvey) -> Result<Pool, DeployError> + Sync),
-    requests: mpsc::UnboundedSender<(Arc<Session>, Request, oneshot::Sender<Result<usize, DeployError>>)>,
+    requests: mpsc::UnboundedSender<(Arc<Session>, Request, Answer)>,
     last: Mutex<Option<(Observation, Planned<P::Sequence>)>>,
 }
 

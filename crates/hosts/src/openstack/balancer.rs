@@ -4,9 +4,9 @@
 //! the cluster. Neither makes a call: `calls` observes for them, and sends their changes.
 
 mod calls;
-mod draft;
 mod frame;
 mod listeners;
+mod plan_builder;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
@@ -20,9 +20,9 @@ use super::resource_creator::{FLOATING_IP, PORT};
 use super::{CloudError, OpenstackProvider, mark, survey};
 use crate::{OnChange, ResourceChange};
 use calls::Octavia;
-use draft::{BalancerChange, Draft, FLAVOR, LISTENER, OVN, PROVIDER, has_failed, text};
 use frame::{ObservedFrame, refusal};
 use hoist_compose::model::PoolAddress;
+use plan_builder::{BalancerChange, BalancerPlanBuilder, FLAVOR, LISTENER, OVN, PROVIDER, has_failed, text};
 
 /// Where the balancer sends connections.
 #[derive(Debug, Default)]
@@ -60,8 +60,8 @@ impl OpenstackProvider {
         })
     }
 
-    async fn frame(&self, cloud: &ObservedCloud, foresees: bool) -> Result<Draft<'_>, CloudError> {
-        let (octavia, mut draft) = (self.octavia().await?, Draft::new(&self.cloud_spec));
+    async fn frame(&self, cloud: &ObservedCloud, foresees: bool) -> Result<BalancerPlanBuilder<'_>, CloudError> {
+        let (octavia, mut builder) = (self.octavia().await?, BalancerPlanBuilder::new(&self.cloud_spec));
         match &self.cloud_spec.address {
             PoolAddress::Balancer(_) if !octavia.exists() => {
                 return Err(refusal(
@@ -76,12 +76,12 @@ impl OpenstackProvider {
                 if wanted.flavor.is_some() {
                     observed.flavors = octavia.list(FLAVOR, FLAVOR.many).await?;
                 }
-                draft.frame(wanted, &observed, cloud, foresees)?;
+                builder.frame(wanted, &observed, cloud, foresees)?;
             }
-            PoolAddress::None => draft.changes = self.balancer_removal(cloud, UNUSED).await?,
+            PoolAddress::None => builder.changes = self.balancer_removal(cloud, UNUSED).await?,
             PoolAddress::Unset | PoolAddress::Virtual(_) => {}
         }
-        Ok(draft)
+        Ok(builder)
     }
 
     pub(super) async fn plan_balancer(
@@ -89,19 +89,19 @@ impl OpenstackProvider {
         cloud: &ObservedCloud,
         others: &CloudDifference,
     ) -> Result<Vec<ResourceChange>, CloudError> {
-        let draft = self.frame(cloud, true).await?;
+        let builder = self.frame(cloud, true).await?;
         let leaves_router = others
             .shared
             .iter()
             .any(|one| matches!(one.action, CloudAction::DisconnectRouter { .. }));
-        if leaves_router && !draft.balancer.is_null() {
+        if leaves_router && !builder.balancer.is_null() {
             return Err(refusal(
                 "`network.router` cannot change while the pool has a load balancer".into(),
                 "keep the router; or first name the balancer's address as its `floating_ip`, so that it stays, \
                     and then apply `address: false`",
             ));
         }
-        Ok(shown(&draft.changes))
+        Ok(shown(&builder.changes))
     }
 
     /// Plans again for the network that exists by now, and once more for the provider that a new balancer has got.
@@ -119,7 +119,7 @@ impl OpenstackProvider {
         cloud: &ObservedCloud,
         why: &'static str,
     ) -> Result<Vec<BalancerChange>, CloudError> {
-        let (octavia, mut draft) = (self.octavia().await?, Draft::new(&self.cloud_spec));
+        let (octavia, mut builder) = (self.octavia().await?, BalancerPlanBuilder::new(&self.cloud_spec));
         let mut pools =
             (cloud.networks.iter().map(mark::balancer_of)).chain(cloud.floating_ips.iter().map(mark::balancer_of));
         if self.cloud_spec.address != PoolAddress::Unset || pools.any(|pool| pool == Some(&self.cloud_spec.pool)) {
@@ -128,9 +128,9 @@ impl OpenstackProvider {
             } else {
                 Vec::new()
             };
-            draft.remove_frame(&balancers, cloud, why);
+            builder.remove_frame(&balancers, cloud, why);
         }
-        Ok(draft.changes)
+        Ok(builder.changes)
     }
 
     /// Returns the changes of listeners and members. Makes them if `done` is given.
@@ -139,13 +139,13 @@ impl OpenstackProvider {
         targets: &Targets,
         done: Option<OnChange<'_>>,
     ) -> Result<Vec<ResourceChange>, CloudError> {
-        let (octavia, mut draft) = (self.octavia().await?, Draft::new(&self.cloud_spec));
+        let (octavia, mut builder) = (self.octavia().await?, BalancerPlanBuilder::new(&self.cloud_spec));
         let observed = Box::pin(octavia.observe(done.is_some())).await?;
-        draft.listeners(&observed, targets, done.is_none() && targets.applies_file);
+        builder.listeners(&observed, targets, done.is_none() && targets.applies_file);
         if let Some(done) = done {
-            Box::pin(octavia.apply(&draft.changes, done)).await?;
+            Box::pin(octavia.apply(&builder.changes, done)).await?;
         }
-        Ok(shown(&draft.changes))
+        Ok(shown(&builder.changes))
     }
 
     pub async fn backends(&self) -> Result<Backends, CloudError> {

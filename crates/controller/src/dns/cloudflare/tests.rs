@@ -283,7 +283,7 @@ async fn recorded_marks_open_and_none_stays_below_a_name() {
             BTreeSet::from_iter(records.iter().map(line)),
             samples[1].lines().map(str::to_owned).collect()
         );
-        // An address is never taken away and made again.
+        // An address is never removed and made again.
         assert!(records.iter().all(|own| own["type"] == "TXT" || own["id"] == line(own)));
     }
 }

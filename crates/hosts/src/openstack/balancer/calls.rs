@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::draft::{
+use super::plan_builder::{
     BALANCER, BalancerChange, Kind, LISTENER, MEMBER, MONITOR, ObservedBalancer, POOL, Service, has_failed,
     placeholder, text,
 };

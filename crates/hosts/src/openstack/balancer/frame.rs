@@ -4,7 +4,7 @@ use std::net::Ipv4Addr;
 
 use serde_json::{Value, json};
 
-use super::draft::{BALANCER, Draft, OVN, Service, Wanted, has_failed, text};
+use super::plan_builder::{BALANCER, BalancerPlanBuilder, OVN, Service, Wanted, has_failed, text};
 use crate::ResourceAction::{Change, Create, Remove};
 use crate::openstack::cloud_spec::{NetworkSpec, RouterSpec, named};
 use crate::openstack::difference::UNUSED;
@@ -54,7 +54,7 @@ fn new_provider<'a>(wanted: Option<&'a str>, offered: &'a [Value]) -> Result<Opt
     }
 }
 
-impl Draft<'_> {
+impl BalancerPlanBuilder<'_> {
     fn own<'c, T: Tagged>(&self, all: &'c [T]) -> Vec<&'c T> {
         all.iter()
             .filter(|one| mark::balancer_of(*one) == Some(&self.cloud_spec.pool))

@@ -5,7 +5,9 @@ use std::collections::BTreeSet;
 use serde_json::{Value, json};
 
 use super::Targets;
-use super::draft::{Draft, LISTENER, MEMBER, MONITOR, OVN, ObservedBalancer, POOL, Wanted, has_failed, text};
+use super::plan_builder::{
+    BalancerPlanBuilder, LISTENER, MEMBER, MONITOR, OVN, ObservedBalancer, POOL, Wanted, has_failed, text,
+};
 use crate::openstack::difference::UNUSED;
 use crate::openstack::mark;
 use crate::openstack::observed::Server;
@@ -14,7 +16,7 @@ use hoist_compose::model::{Cidr, PoolAddress};
 /// That of the ingress's listeners, in milliseconds. The default of 50 s would cut idle WebSockets.
 const IDLE_LIMIT: u32 = 2 * 3600 * 1000;
 
-impl Draft<'_> {
+impl BalancerPlanBuilder<'_> {
     /// With `foresees`, the balancer and the servers may be yet to come.
     pub(super) fn listeners(&mut self, observed: &ObservedBalancer, targets: &Targets, foresees: bool) {
         self.balancer = observed.balancer.clone().unwrap_or_default();

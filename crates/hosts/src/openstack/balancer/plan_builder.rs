@@ -88,16 +88,16 @@ pub(super) struct Wanted<'a> {
     pub settings: Value,
 }
 
-pub(super) struct Draft<'a> {
+pub(super) struct BalancerPlanBuilder<'a> {
     pub cloud_spec: &'a CloudSpec,
     pub changes: Vec<BalancerChange>,
     /// `Null` while there is none.
     pub balancer: Value,
 }
 
-impl<'a> Draft<'a> {
+impl<'a> BalancerPlanBuilder<'a> {
     pub fn new(cloud_spec: &'a CloudSpec) -> Self {
-        Draft {
+        BalancerPlanBuilder {
             cloud_spec,
             changes: Vec::new(),
             balancer: Value::Null,
