@@ -38,7 +38,7 @@ const KINDS: [(&str, &str); 15] = [
 /// What a call changes.
 #[derive(Debug, Clone, PartialEq)]
 enum Subject {
-    /// It only asks: a process in a router, or a container that looks at a path.
+    /// It only asks: a process in a router, or a container that lists a path.
     Nothing,
     /// A lock or an audit record. A command that cannot get the lock writes these too.
     Lock,

@@ -24,6 +24,7 @@ use crate::seeds::commands::Ending;
 use crate::seeds::files::HOSTS;
 use crate::seeds::invariants::Invariant;
 use crate::seeds::run::Report;
+use crate::seeds::whole_change::Calls;
 
 /// The number of steps that a seed chooses.
 const STEPS: usize = 3;
@@ -109,9 +110,13 @@ async fn run_steps(seed: u64, scenario: DataScenario, start: &Start) -> Report<D
             (faults.after, faults.limit) = (faults.after + pool.changes(), faults.limit + pool.injected().len());
             pool.inject(faults);
         }
+        let (calls, injected) = (Calls::of(&pool), pool.injected().len());
         if session.run(step).await == Ending::Hung {
             violations.push((Invariant::Ends, format!("{step:?}")));
         }
+        // A fault can cost a command its lock.
+        let unlocked = calls.without_lock().filter(|_| pool.injected().len() == injected);
+        violations.extend(unlocked.map(|found| (Invariant::WholeChange, format!("{step:?}: {found}"))));
     }
     // After a partition, Swarm alone starts the next replica.
     if !pool.injected().contains(&hoist_simulated_engine::Fault::Partition) {
