@@ -232,9 +232,8 @@ fn is_remote(name: &str) -> bool {
 
 /// Removes empty entries from `dns`, which an unset variable can leave behind.
 fn drop_empty_servers(tree: &mut Node) {
-    let services = tree.get_mut("services").and_then(Node::as_map_mut);
-    for service in services.into_iter().flat_map(|services| services.values_mut()) {
-        if let Some(servers) = service.value.get_mut("dns").and_then(Node::as_list_mut) {
+    for service in tree.values_mut("services") {
+        if let Some(servers) = service.get_mut("dns").and_then(Node::as_list_mut) {
             servers.retain(|server| !matches!(&server.value, Value::Null) && server.as_text() != Some(""));
         }
     }

@@ -43,8 +43,8 @@ pub fn add_job(tree: &mut Node, findings: &mut Findings) {
     let own = settings(tree).filter(|_| entries(tree, "x-hosts").next().is_some());
     let clashes = |entry: &Entry| own.is_some() || entry.value.get("triggers").is_some();
     if let Some((_, entry)) = entries(tree, "services").find(|(name, entry)| *name == BACKUP && clashes(entry)) {
-        let hint = "choose another one".to_owned();
-        findings.error_hint(format!("`x-backup` needs the name `{BACKUP}`"), &entry.key, Some(hint));
+        let hint = "choose another one";
+        findings.error_hint(format!("`x-backup` needs the name `{BACKUP}`"), &entry.key, hint);
     }
     let Some(own) = own else { return };
     let word = |text: &str| Node::text(text, &own.place);
@@ -57,8 +57,8 @@ pub fn add_job(tree: &mut Node, findings: &mut Findings) {
             .and_then(|all| all.get(key.as_text()?))
             .is_some_and(|found| flag(found, "external"))
         {
-            let hint = "use `file` or `environment`: a restore needs it when the pool is gone".to_owned();
-            findings.error_hint("a secret of `x-backup` cannot be external", &key.place, Some(hint));
+            let hint = "use `file` or `environment`: a restore needs it when the pool is gone";
+            findings.error_hint("a secret of `x-backup` cannot be external", &key.place, hint);
         }
         Node::map(
             &key.place,
@@ -168,11 +168,7 @@ fn data_of(tree: &Node, mount: &Node) -> Option<String> {
 fn dump(tree: &Node, name: &str, service: &Node, skipped: &[String], findings: &mut Findings) -> Option<Dump> {
     let own = service.get(KEY).filter(|_| service.get("triggers").is_none())?;
     let mut refuse = |message: &str, hint: &str| {
-        findings.error_hint(
-            format!("`x-backup` of service `{name}` {message}"),
-            &own.place,
-            Some(hint.to_owned()),
-        );
+        findings.error_hint(format!("`x-backup` of service `{name}` {message}"), &own.place, hint);
         None
     };
     let is_known = |(key, entry): (&String, &Entry)| {

@@ -13,25 +13,26 @@ mod mounts;
 mod ports;
 
 use super::findings::Findings;
-use super::source::Place;
 use super::tree::{Node, Put, Value};
+
+pub use lists::{name_map, to_list};
 
 /// Converts the tree merged so far to long form. Attributes in long form stay unchanged.
 ///
 /// `written` means that interpolation is off. An invalid short form then stays unchanged, because
 /// it may contain a variable.
 pub fn canonical(project: &mut Node, written: bool, findings: &mut Findings) {
-    each(project.get_mut("services"), |service| {
+    for service in project.values_mut("services") {
         self::service(service, written, findings);
-    });
+    }
     for kind in ["networks", "volumes", "configs", "secrets"] {
-        each(project.get_mut(kind), external);
+        project.values_mut(kind).for_each(external);
     }
 }
 
 /// Calls `step` for every value of a mapping.
-fn each(node: Option<&mut Node>, mut step: impl FnMut(&mut Node)) {
-    if let Some(mapping) = node.and_then(Node::as_map_mut) {
+fn each(node: &mut Node, mut step: impl FnMut(&mut Node)) {
+    if let Some(mapping) = node.as_map_mut() {
         mapping.values_mut().for_each(|entry| step(&mut entry.value));
     }
 }
@@ -43,52 +44,38 @@ fn service(service: &mut Node, written: bool, findings: &mut Findings) {
         match key.as_str() {
             "build" => build(node, findings),
             "depends_on" => {
-                lists::name_map(node, Node::empty_map);
-                each(Some(node), dependency);
+                name_map(node, Node::empty_map);
+                each(node, dependency);
             }
-            "networks" | "models" => lists::name_map(node, Node::null),
+            "networks" | "models" => name_map(node, Node::null),
             "env_file" => {
-                lists::to_list(node);
+                to_list(node);
                 items(node, env_file);
             }
-            "extends" => long(node, |name, place| {
-                Node::map(place, [("service", Node::text(name, place))])
-            }),
+            "extends" => long(node, "service"),
             "ports" => ports::canonical(node, written, findings),
             "volumes" => mounts::canonical(node, written, findings),
-            "dns" | "label_file" => lists::to_list(node),
+            "dns" | "label_file" => to_list(node),
             "configs" | "secrets" => items(node, file_use),
             "devices" => items(node, |item| device(item, written, findings)),
             "gpus" => gpus(node),
             "ulimits" if written => limits(node, "without interpolation, a limit in `ulimits`", findings),
-            "triggers" => {
-                if let Some(schedule) = node.get_mut("schedule") {
-                    items(schedule, cron);
-                }
-            }
-            "develop" => {
-                if let Some(watch) = node.get_mut("watch") {
-                    items(watch, patterns);
-                }
-            }
+            "triggers" => node.items_mut("schedule").for_each(cron),
+            "develop" => node.items_mut("watch").for_each(patterns),
             _ => {}
         }
     }
 }
 
 fn build(node: &mut Node, findings: &mut Findings) {
-    long(node, |context, place| {
-        Node::map(place, [("context", Node::text(context, place))])
-    });
+    long(node, "context");
     if let Some(contexts) = node.get_mut("additional_contexts") {
         lists::pairs(contexts, "additional_contexts", findings);
     }
     if let Some(keys) = node.get_mut("ssh") {
         lists::ssh_keys(keys, findings);
     }
-    if let Some(secrets) = node.get_mut("secrets") {
-        items(secrets, file_use);
-    }
+    node.items_mut("secrets").for_each(file_use);
     for key in ["provenance", "sbom"] {
         if let Some(node) = node.get_mut(key)
             && let Some(text) = node.scalar_text()
@@ -103,7 +90,7 @@ fn build(node: &mut Node, findings: &mut Findings) {
 
 /// Reports limits in quotes: no later stage converts these strings to numbers.
 fn limits(node: &mut Node, which: &str, findings: &mut Findings) {
-    each(Some(node), |limit| {
+    each(node, |limit| {
         if limit.as_text().is_some() {
             findings.error(format!("{which} must be a number without quotes"), &limit.place);
             limit.value = Value::Invalid;
@@ -113,29 +100,19 @@ fn limits(node: &mut Node, which: &str, findings: &mut Findings) {
 
 /// Adds the defaults of an entry of `depends_on`.
 fn dependency(node: &mut Node) {
-    let place = node.place.clone();
-    if let Some(mapping) = node.as_map_mut() {
-        mapping.put_default("condition", Node::text("service_started", &place));
-        mapping.put_default("required", Node::boolean(true, &place));
-    }
+    node.set_default("condition", Value::Text("service_started".to_owned()));
+    node.set_default("required", Value::Bool(true));
 }
 
 /// Converts an entry of `env_file`; its short form is the path.
 fn env_file(node: &mut Node) {
-    long(node, |path, place| {
-        Node::map(place, [("path", Node::text(path, place))])
-    });
-    let place = node.place.clone();
-    if let Some(mapping) = node.as_map_mut() {
-        mapping.put_default("required", Node::boolean(true, &place));
-    }
+    long(node, "path");
+    node.set_default("required", Value::Bool(true));
 }
 
 /// Converts an entry of a job's `schedule`; its short form is the cron expression.
 fn cron(node: &mut Node) {
-    long(node, |expression, place| {
-        Node::map(place, [("cron", Node::text(expression, place))])
-    });
+    long(node, "cron");
 }
 
 /// Converts `gpus: all` to a request for all GPUs.
@@ -150,7 +127,7 @@ fn gpus(node: &mut Node) {
 fn patterns(watch: &mut Node) {
     for key in ["ignore", "include"] {
         if let Some(node) = watch.get_mut(key) {
-            lists::to_list(node);
+            to_list(node);
         }
     }
 }
@@ -187,9 +164,7 @@ fn device(node: &mut Node, written: bool, findings: &mut Findings) {
 
 /// Converts a reference to a config or secret; its short form is the name.
 fn file_use(node: &mut Node) {
-    long(node, |source, place| {
-        Node::map(place, [("source", Node::text(source, place))])
-    });
+    long(node, "source");
 }
 
 /// Converts the deprecated `external: {name: N}` to `external: true` and `name: N`.
@@ -212,10 +187,10 @@ fn items(node: &mut Node, step: impl FnMut(&mut Node)) {
     }
 }
 
-/// Replaces a string by its long form and keeps the tag of the node.
-fn long(node: &mut Node, make: impl FnOnce(&str, &Place) -> Node) {
+/// Replaces a string by its long form, a mapping with the string under `key`, and keeps the tag of the node.
+pub fn long(node: &mut Node, key: &str) {
     if let Some(text) = node.as_text() {
-        node.value = make(text, &node.place).value;
+        node.value = Node::map(&node.place, [(key, Node::text(text, &node.place))]).value;
     }
 }
 

@@ -61,7 +61,7 @@ impl<'a> CheckedProject<'a> {
             }
             None => format!("define it under the top-level `{kind}:`"),
         };
-        findings.error_hint(format!("the {what} `{name}` is not defined"), place, Some(hint));
+        findings.error_hint(format!("the {what} `{name}` is not defined"), place, hint);
     }
 
     /// Reports `name` if it is not an active service.
@@ -74,12 +74,12 @@ impl<'a> CheckedProject<'a> {
             let profiles: Vec<String> = profiles::of(&entry.value).map(|name| format!("`{name}`")).collect();
             let message = format!("the service `{name}` is disabled: none of its profiles is active");
             let hint = format!("activate one of them with `--profile`: {}", profiles.join(", "));
-            findings.error_hint(message, place, Some(hint));
+            findings.error_hint(message, place, hint);
             return;
         }
         let known = services.into_iter().flat_map(Mapping::keys).chain(self.disabled.keys());
         let hint = nearest::hint(name, known.map(String::as_str));
-        findings.error_hint(format!("no service `{name}`"), place, hint);
+        findings.error_optional_hint(format!("no service `{name}`"), place, hint);
     }
 }
 
@@ -101,7 +101,7 @@ fn secrets(whole: &CheckedProject<'_>, findings: &mut Findings) {
             findings.error_hint(
                 format!("the secret `{name}` has neither `file` nor `environment`"),
                 &entry.key,
-                Some("set `file`, `environment` or `external: true`".to_owned()),
+                "set `file`, `environment` or `external: true`",
             );
         }
     }

@@ -10,31 +10,24 @@ use super::tree::{Entry, Mapping, Node, Put, Value};
 /// Adds the defaults of existing attributes, such as the context of a build or the target of a
 /// secret.
 pub fn fill(project: &mut Node) {
-    let services = project.get_mut("services").and_then(Node::as_map_mut);
-    for entry in services.into_iter().flat_map(|services| services.values_mut()) {
-        let Some(service) = entry.value.as_map_mut() else {
-            continue;
-        };
-        if let Some(entry) = service.get_mut("build")
+    for service in project.values_mut("services") {
+        if let Some(entry) = service.as_map_mut().and_then(|keys| keys.get_mut("build"))
             && let Some(build) = entry.value.as_map_mut()
         {
             build.put_default("context", Node::text(".", &entry.key.clone()));
         }
-        for secret in list(service.get_mut("secrets").map(|entry| &mut entry.value)) {
+        for secret in service.items_mut("secrets") {
             secret_target(secret);
         }
-        for port in list(service.get_mut("ports").map(|entry| &mut entry.value)) {
-            let place = port.place.clone();
-            if let Some(port) = port.as_map_mut() {
-                port.put_default("protocol", Node::text("tcp", &place));
-            }
+        for port in service.items_mut("ports") {
+            port.set_default("protocol", Value::Text("tcp".to_owned()));
         }
-        for request in list(service.get_mut("gpus").map(|entry| &mut entry.value)) {
+        for request in service.items_mut("gpus") {
             device_count(request);
         }
         let reservations = service
             .get_mut("deploy")
-            .and_then(|deploy| deploy.value.get_mut("resources"))
+            .and_then(|deploy| deploy.get_mut("resources"))
             .and_then(|resources| resources.get_mut("reservations"));
         for request in list(reservations.and_then(|reservations| reservations.get_mut("devices"))) {
             device_count(request);
@@ -47,13 +40,9 @@ pub fn fill(project: &mut Node) {
 /// docker compose does this in [`fill`]. Hoist does not, because a deployment needs to know whether
 /// the file sets the mode.
 pub fn fill_modes(project: &mut Node) {
-    let services = project.get_mut("services").and_then(Node::as_map_mut);
-    for entry in services.into_iter().flat_map(|services| services.values_mut()) {
-        for port in list(entry.value.get_mut("ports")) {
-            let place = port.place.clone();
-            if let Some(port) = port.as_map_mut() {
-                port.put_default("mode", Node::text("ingress", &place));
-            }
+    for service in project.values_mut("services") {
+        for port in service.items_mut("ports") {
+            port.set_default("mode", Value::Text("ingress".to_owned()));
         }
     }
 }
@@ -64,38 +53,31 @@ fn list(node: Option<&mut Node>) -> impl Iterator<Item = &mut Node> {
 
 /// Requests all devices if the request has neither `count` nor `device_ids`.
 fn device_count(request: &mut Node) {
-    let place = request.place.clone();
-    if let Some(request) = request.as_map_mut()
-        && !request.contains_key("device_ids")
-    {
-        request.put_default("count", Node::text("all", &place));
+    if request.get("device_ids").is_none() {
+        request.set_default("count", Value::Text("all".to_owned()));
     }
 }
 
 fn secret_target(secret: &mut Node) {
-    let name = secret.get("source").and_then(Node::as_text);
-    let target = name.map(|name| format!("/run/secrets/{name}"));
-    let place = secret.place.clone();
-    if let (Some(target), Some(mapping)) = (target, secret.as_map_mut()) {
-        mapping.put_default("target", Node::text(target, &place));
+    if let Some(name) = secret.get("source").and_then(Node::as_text) {
+        let target = format!("/run/secrets/{name}");
+        secret.set_default("target", Value::Text(target));
     }
 }
 
 /// Adds the default network, the names of resources and the dependencies that the project implies.
 pub fn imply(project: &mut Node, name: &str) {
     let mut default_network = None;
-    if let Some(services) = project.get_mut("services").and_then(Node::as_map_mut) {
-        for entry in services.values_mut() {
-            let place = entry.key.clone();
-            if let Some(service) = entry.value.as_map_mut() {
-                self::service(service, &place);
-                let uses_default = service
-                    .get("networks")
-                    .is_some_and(|networks| networks.value.get("default").is_some());
-                let own_network = !service.contains_key("network_mode") && !service.contains_key("provider");
-                if uses_default && own_network && default_network.is_none() {
-                    default_network = Some(place);
-                }
+    for (_, entry) in project.entries_mut("services") {
+        let place = entry.key.clone();
+        if let Some(service) = entry.value.as_map_mut() {
+            self::service(service, &place);
+            let uses_default = service
+                .get("networks")
+                .is_some_and(|networks| networks.value.get("default").is_some());
+            let own_network = !service.contains_key("network_mode") && !service.contains_key("provider");
+            if uses_default && own_network && default_network.is_none() {
+                default_network = Some(place);
             }
         }
     }
@@ -107,8 +89,7 @@ pub fn imply(project: &mut Node, name: &str) {
         }
     }
     for kind in ["networks", "volumes", "configs", "secrets"] {
-        let resources = root.get_mut(kind).and_then(|entry| entry.value.as_map_mut());
-        for (key, entry) in resources.into_iter().flat_map(|resources| resources.iter_mut()) {
+        for (key, entry) in project.entries_mut(kind) {
             resource_name(key, entry, name);
         }
     }

@@ -86,10 +86,7 @@ pub(crate) fn lone_return(name: &str, text: &str) -> Option<Diagnostic> {
     let source = Arc::new(Source::new(name, text));
     let (start, length) = (find(&source.text)?, 1);
     let message = "a carriage return alone ends no line, so the variables after it are not read";
-    let found = Diagnostic {
-        severity: Severity::Warning,
-        ..Diagnostic::error(message, Some(Place { source, start, length }.masked()))
-    };
+    let found = Diagnostic::warning(message, Some(Place { source, start, length }.masked()));
     Some(found.hint("save the file with line feeds (LF or CRLF)"))
 }
 

@@ -10,7 +10,6 @@ use super::dotenv::{self, Lookup, Variables};
 use super::findings::Findings;
 use super::limits;
 use super::request::FileReader;
-use super::source::{Diagnostic, Place};
 use super::tree::{Mapping, Node, Put, Value};
 
 /// The sources of variables and files.
@@ -35,8 +34,7 @@ pub fn resolve(
         read,
         overlay,
     };
-    let services = project.get_mut("services").and_then(Node::as_map_mut);
-    for (name, entry) in services.into_iter().flat_map(|services| services.iter_mut()) {
+    for (name, entry) in project.entries_mut("services") {
         match entry.value.as_map_mut() {
             Some(service) if is_required(name) => sources.environment(service, findings),
             Some(service) => sources.environment(service, &mut Findings::default()),
@@ -93,9 +91,7 @@ fn has_value(argument: &mut Node, variables: &BTreeMap<String, String>) -> bool 
 }
 
 fn services(project: &mut Node) -> impl Iterator<Item = &mut Mapping> {
-    let services = project.get_mut("services").and_then(Node::as_map_mut);
-    let services = services.into_iter().flat_map(|services| services.values_mut());
-    services.filter_map(|entry| entry.value.as_map_mut())
+    project.values_mut("services").filter_map(Node::as_map_mut)
 }
 
 fn fill(mapping: &mut Mapping, variables: &BTreeMap<String, String>) {
@@ -138,11 +134,11 @@ impl EnvironmentSources<'_> {
             if let Some(format) = format
                 && !raw
             {
-                let hint = "remove `format` to use the syntax of `.env` files".to_owned();
+                let hint = "remove `format` to use the syntax of `.env` files";
                 findings.error_hint(
                     "the only supported `format` of environment files is `raw`",
                     &format.place,
-                    Some(hint),
+                    hint,
                 );
                 continue;
             }
@@ -221,7 +217,7 @@ impl EnvironmentSources<'_> {
                     ErrorKind::NotFound => format!("the {what} `{name}` does not exist"),
                     _ => format!("cannot read the {what} `{name}`: {error}"),
                 };
-                findings.error_hint(message, &path.place, hint.map(str::to_owned));
+                findings.error_optional_hint(message, &path.place, hint.map(str::to_owned));
                 None
             }
         }
@@ -266,14 +262,10 @@ impl EnvironmentSources<'_> {
             Err(_) if text.contains(char::REPLACEMENT_CHARACTER) => {
                 findings.error(format!("`{name}` is not a text file"), &path.place);
             }
-            Err(found) => findings.push(named_at(*found, &path.place)),
+            Err(mut found) => {
+                found.trail.push(("referenced here".to_owned(), path.place.clone()));
+                findings.push(*found);
+            }
         }
     }
-}
-
-/// Adds the attribute that names the file to the trail of a finding.
-fn named_at(found: Diagnostic, place: &Place) -> Diagnostic {
-    let mut found = found;
-    found.trail.push(("referenced here".to_owned(), place.clone()));
-    found
 }

@@ -188,8 +188,8 @@ impl ExtendsResolver<'_, '_, '_> {
         let Some((service, place)) = found else {
             if !extends.is_invalid() {
                 let message = format!("`extends` of the service `{name}` needs `service`");
-                let hint = "write `extends: {service: NAME}`".to_owned();
-                self.assembler.findings.error_hint(message, &extends.place, Some(hint));
+                let hint = "write `extends: {service: NAME}`";
+                self.assembler.findings.error_hint(message, &extends.place, hint);
             }
             return None;
         };
@@ -261,7 +261,9 @@ impl ExtendsResolver<'_, '_, '_> {
             None => format!("the service `{name}` extends `{other}`, which is not in this file"),
         };
         let hint = nearest::hint(other, known.keys().map(String::as_str));
-        self.assembler.findings.error_hint(message, reference.place, hint);
+        self.assembler
+            .findings
+            .error_optional_hint(message, reference.place, hint);
     }
 
     fn report_cycle(&mut self, links: &[ExtendsLink], last: &ExtendsLink, place: &Place) {

@@ -58,7 +58,11 @@ impl Findings {
         self.push(Diagnostic::error(message, Some(place.clone())));
     }
 
-    pub fn error_hint(&mut self, message: impl Into<String>, place: &Place, hint: Option<String>) {
+    pub fn error_hint(&mut self, message: impl Into<String>, place: &Place, hint: impl Into<String>) {
+        self.push(Diagnostic::error(message, Some(place.clone())).hint(hint));
+    }
+
+    pub fn error_optional_hint(&mut self, message: impl Into<String>, place: &Place, hint: Option<String>) {
         let mut found = Diagnostic::error(message, Some(place.clone()));
         found.hint = hint;
         self.push(found);
@@ -69,9 +73,7 @@ impl Findings {
     }
 
     pub fn warning_hint(&mut self, message: impl Into<String>, place: &Place, hint: impl Into<String>) {
-        let mut found = Diagnostic::warning(message, Some(place.clone()));
-        found.hint = Some(hint.into());
-        self.push(found);
+        self.push(Diagnostic::warning(message, Some(place.clone())).hint(hint));
     }
 
     /// Replaces secret values in messages and hints. Values of fewer than 3 bytes stay, because

@@ -11,7 +11,6 @@ mod registry_mirror;
 mod ssh;
 
 use std::collections::BTreeMap;
-use std::path::Path;
 
 use indexmap::IndexMap;
 
@@ -25,6 +24,7 @@ use super::paths::Base;
 use super::schema;
 use super::source::Place;
 use super::tree::{Entry, Node, Value};
+use super::typed::read::{text, whole};
 use super::units;
 
 /// The maximum number of hosts in a group.
@@ -33,16 +33,7 @@ const MOST: i128 = 100;
 const DEFAULT_IMAGE: &str = "debian:13";
 
 /// Returns the groups of `x-hosts`.
-pub fn groups(
-    project: &Node,
-    variables: &BTreeMap<String, String>,
-    directory: &Path,
-    findings: &mut Findings,
-) -> IndexMap<String, HostGroup> {
-    let base = Base {
-        directory,
-        home: variables.get("HOME").map(String::as_str),
-    };
+pub fn groups(project: &Node, base: &Base<'_>, findings: &mut Findings) -> IndexMap<String, HostGroup> {
     let Some(groups) = project.get("x-hosts") else {
         return IndexMap::new();
     };
@@ -50,7 +41,7 @@ pub fn groups(
     let defaults = converted_openstack(project, findings);
     let mut read = IndexMap::new();
     for (name, entry) in groups.as_map().into_iter().flatten() {
-        if let Some(group) = group(name, entry, defaults.as_ref(), &base, findings) {
+        if let Some(group) = group(name, entry, defaults.as_ref(), base, findings) {
             read.insert(name.clone(), group);
         }
     }
@@ -58,18 +49,9 @@ pub fn groups(
 }
 
 /// Returns the settings of `x-openstack`, which are the defaults of every `openstack` group.
-pub fn openstack(
-    project: &Node,
-    variables: &BTreeMap<String, String>,
-    directory: &Path,
-    findings: &mut Findings,
-) -> Option<Openstack> {
-    let base = Base {
-        directory,
-        home: variables.get("HOME").map(String::as_str),
-    };
+pub fn openstack(project: &Node, base: &Base<'_>, findings: &mut Findings) -> Option<Openstack> {
     let settings = converted_openstack(project, findings)?;
-    Some(openstack::settings(&settings, &base, findings))
+    Some(openstack::settings(&settings, base, findings))
 }
 
 fn converted_openstack(project: &Node, findings: &mut Findings) -> Option<Node> {
@@ -93,7 +75,7 @@ fn group(
         findings.error_hint(
             format!("invalid group name `{name}`"),
             &entry.key,
-            Some("use lower-case letters, digits and dashes, such as `web-2`".to_owned()),
+            "use lower-case letters, digits and dashes, such as `web-2`",
         );
     }
     let node = &entry.value;
@@ -109,7 +91,7 @@ fn group(
             findings.error_hint(
                 format!("the group `{name}` has no provider"),
                 &entry.key,
-                Some("set one of `local`, `ssh` and `openstack`".to_owned()),
+                "set one of `local`, `ssh` and `openstack`",
             );
             return None;
         }
@@ -135,7 +117,7 @@ fn group(
             {
                 let message =
                     format!("a list of zones sets the label `{ZONE_LABEL}`, which the group `{name}` sets too");
-                findings.error_hint(message, &zones.place, Some("remove it from `labels`".to_owned()));
+                findings.error_hint(message, &zones.place, "remove it from `labels`");
             }
             GroupProvider::Openstack(Box::new(openstack::settings(&laid, base, findings)))
         }
@@ -156,16 +138,13 @@ fn count(group: &Node, listed: Option<usize>, findings: &mut Findings) -> u32 {
     let Some(node) = group.get("count") else {
         return listed.unwrap_or(1);
     };
-    let Value::Integer(count) = node.value else { return 0 };
-    if !(0..=MOST).contains(&count) {
-        findings.error(format!("`count` must be from 0 to {MOST}, not {count}"), &node.place);
+    let Some(count) = whole::<u32>(group, "count", 0, MOST, findings) else {
         return 0;
-    }
-    let count = u32::try_from(count).unwrap_or(0);
+    };
     match listed {
         Some(listed) if listed != count => {
             let message = format!("`count` is {count}, but `ssh` lists {listed}");
-            findings.error_hint(message, &node.place, Some("remove `count`".to_owned()));
+            findings.error_hint(message, &node.place, "remove `count`");
             listed
         }
         _ => count,
@@ -196,17 +175,7 @@ fn labels(group: &Node, findings: &mut Findings) -> BTreeMap<String, String> {
 }
 
 fn port(node: &Node, findings: &mut Findings) -> Option<u16> {
-    let node = node.get("port")?;
-    let Value::Integer(number) = node.value else {
-        return None;
-    };
-    match u16::try_from(number) {
-        Ok(port) if port > 0 => Some(port),
-        _ => {
-            findings.error(format!("`port` must be from 1 to 65535, not {number}"), &node.place);
-            None
-        }
-    }
+    whole(node, "port", 1, 65_535, findings)
 }
 
 fn daemon(docker: &Node, findings: &mut Findings) -> Option<serde_json::Map<String, serde_json::Value>> {
@@ -218,7 +187,7 @@ fn daemon(docker: &Node, findings: &mut Findings) -> Option<serde_json::Map<Stri
         findings.error_hint(
             "an engine with `firewall-backend: nftables` cannot join a Swarm cluster",
             &node.get("firewall-backend")?.place,
-            Some("remove this key; the default, `iptables`, also works on systems with nftables".to_owned()),
+            "remove this key; the default, `iptables`, also works on systems with nftables",
         );
     }
     Some(settings)
@@ -234,8 +203,8 @@ pub fn pool(project: &Node, project_name: &str, base: &Base<'_>, findings: &mut 
         && let Some(text) = name.as_text()
         && !names::is_group_name(text)
     {
-        let hint = "use lower-case letters, digits and dashes".to_owned();
-        findings.error_hint(format!("invalid pool name `{text}`"), &name.place, Some(hint));
+        let hint = "use lower-case letters, digits and dashes";
+        findings.error_hint(format!("invalid pool name `{text}`"), &name.place, hint);
     }
     let defaults = DockerSettings::default();
     let api = match text(docker, "api").as_deref() {
@@ -285,7 +254,7 @@ pub fn apply_bastion(project: &mut crate::Project, tree: &Node, findings: &mut F
     let api = ["x-pool", "docker", "api"].into_iter().try_fold(tree, Node::get);
     if let Some(api) = api.filter(|_| project.pool.docker.api != DockerApi::Ssh) {
         let message = "with `bastion`, the Docker API goes through SSH";
-        findings.error_hint(message, &api.place, Some("remove `api`".to_owned()));
+        findings.error_hint(message, &api.place, "remove `api`");
     }
     project.pool.docker.api = DockerApi::Ssh;
 }
@@ -319,20 +288,12 @@ fn firewall(pool: &Node, findings: &mut Findings) -> Firewall {
     let allowed = pool.get("allow").and_then(Node::as_list).unwrap_or_default();
     if let Some(node) = enabled.filter(|node| node.is_true() && allowed.is_empty()) {
         let hint = "list the networks of the operators in `x-pool.allow`, such as `[203.0.113.0/24]`";
-        findings.error_hint(
-            "`firewall` needs `allow`".to_owned(),
-            &node.place,
-            Some(hint.to_owned()),
-        );
+        findings.error_hint("`firewall` needs `allow`", &node.place, hint);
     }
     for key in ["allow", "publish_to", "open_ports"] {
         if let Some(node) = pool.get(key).filter(|_| enabled.is_none()) {
-            let hint = "set `firewall: true` in `x-pool`".to_owned();
-            findings.error_hint(
-                format!("`{key}` has no effect without `firewall`"),
-                &node.place,
-                Some(hint),
-            );
+            let hint = "set `firewall: true` in `x-pool`";
+            findings.error_hint(format!("`{key}` has no effect without `firewall`"), &node.place, hint);
         }
     }
     Firewall {
@@ -404,36 +365,17 @@ fn host_updates(pool: &Node, findings: &mut Findings) -> HostUpdates {
 
 /// Returns a number of hosts from 1 to [`MOST`].
 fn positive(node: &Node, key: &str, findings: &mut Findings) -> Option<u32> {
-    let node = node.get(key)?;
-    let Value::Integer(number) = node.value else {
-        return None;
-    };
-    if !(1..=MOST).contains(&number) {
-        findings.error(format!("`{key}` must be from 1 to {MOST}, not {number}"), &node.place);
-        return None;
-    }
-    u32::try_from(number).ok()
+    whole(node, key, 1, MOST, findings)
 }
 
 fn managers(pool: &Node, findings: &mut Findings) -> Option<u32> {
-    let node = pool.get("managers")?;
-    let Value::Integer(number) = node.value else {
-        return None;
-    };
-    if !(1..=7).contains(&number) {
-        findings.error(format!("`managers` must be from 1 to 7, not {number}"), &node.place);
-        return None;
-    }
-    if number % 2 == 0 {
+    let number: u32 = whole(pool, "managers", 1, 7, findings)?;
+    if number.is_multiple_of(2) {
         let message = format!(
             "a cluster with {number} managers tolerates no more failures than one with {}",
             number - 1
         );
-        findings.warning(message, &node.place);
+        findings.warning(message, &pool.get("managers")?.place);
     }
-    u32::try_from(number).ok()
-}
-
-fn text(node: &Node, key: &str) -> Option<String> {
-    node.get(key)?.scalar_text()
+    Some(number)
 }

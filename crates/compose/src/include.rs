@@ -210,12 +210,7 @@ impl IncludeResolver<'_, '_> {
         let base = if exists {
             meant
         } else {
-            self.set
-                .folder
-                .join(directory)
-                .parent()
-                .unwrap_or(Path::new("/"))
-                .to_owned()
+            meant.parent().unwrap_or(Path::new("/")).to_owned()
         };
         let folder = PathBuf::from(paths::normal(&self.set.base.join(directory).display().to_string()));
         (paths::relative(&self.set.folder, &base), folder)

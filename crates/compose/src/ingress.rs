@@ -111,8 +111,8 @@ fn hosts(node: &Node, key: &str, findings: &mut Findings) -> Vec<String> {
         if is_host(host) {
             hosts.push(host.to_ascii_lowercase());
         } else {
-            let hint = "write a name such as `shop.example.org` or `*.example.org`, without a port".to_owned();
-            findings.error_hint(format!("`{key}` cannot be `{host}`"), &item.place, Some(hint));
+            let hint = "write a name such as `shop.example.org` or `*.example.org`, without a port";
+            findings.error_hint(format!("`{key}` cannot be `{host}`"), &item.place, hint);
         }
     }
     hosts

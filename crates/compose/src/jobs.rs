@@ -26,7 +26,7 @@ pub(crate) fn fold(document: &mut Node, findings: &mut Findings) -> Vec<(String,
     for (name, entry) in entries(document, "services") {
         if let Some(triggers) = entry.value.as_map().and_then(|own| own.get(TRIGGERS)) {
             let hint = format!("move `{name}` to the top-level `jobs`");
-            findings.error_hint("a service has no `triggers`", &triggers.key, Some(hint));
+            findings.error_hint("a service has no `triggers`", &triggers.key, hint);
         }
         kinds.push((name.clone(), false));
     }
@@ -57,11 +57,11 @@ pub(crate) fn fold(document: &mut Node, findings: &mut Findings) -> Vec<(String,
 }
 
 fn report_clash(name: &str, entry: &Entry, findings: &mut Findings) {
-    let hint = "rename one of them".to_owned();
+    let hint = "rename one of them";
     findings.error_hint(
         format!("`{name}` is the name of a service and of a job"),
         &entry.key,
-        Some(hint),
+        hint,
     );
 }
 
@@ -127,7 +127,7 @@ fn read_dependencies(service: &mut Service, node: &Node, tree: &Node, findings: 
     };
     let implied = node.as_map().map(implied_dependencies).unwrap_or_default();
     for (name, entry) in entries(node, "depends_on").filter(|(name, _)| is_job(name)) {
-        let mut refuse = |message, hint: &str| findings.error_hint(message, &entry.key, Some(hint.to_owned()));
+        let mut refuse = |message, hint: &str| findings.error_hint(message, &entry.key, hint);
         if node.get(TRIGGERS).is_none() {
             refuse(
                 format!("a service cannot depend on the job `{name}`"),

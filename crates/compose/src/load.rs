@@ -12,6 +12,7 @@ use super::source::{Diagnostic, Severity, Source};
 use super::support::{self, UsedAttribute};
 use super::tree::{Mapping, Node, Put, Value};
 use super::typed::ProjectContext;
+use super::typed::read::entries;
 use super::{
     checks, defaults, environment, interpolate, limits, names, output, parse, paths, profiles, reserved_labels,
     selection, typed, values,
@@ -249,11 +250,7 @@ fn run(
         relative_sources,
         uses,
     } = merged;
-    let place = tree.place.clone();
-    if let Some(root) = tree.as_map_mut() {
-        let none = Node::new(Value::map(Mapping::default()), place);
-        root.put_default("services", none);
-    }
+    tree.set_default("services", Value::map(Mapping::default()));
     crate::backup::add_job(&mut tree, findings);
     values::convert(&mut tree, findings);
     let backup = crate::backup::read(&tree, findings);
@@ -400,7 +397,7 @@ fn project_name(request: &LoadRequest<'_>, files: &[ComposeFile], findings: &mut
             .filter_map(|file| file.documents.first())
             .any(|document| named(document).is_some())
         {
-            findings.error_hint("invalid project name", &node.place, Some(HINT.to_owned()));
+            findings.error_hint("invalid project name", &node.place, HINT);
             return String::new();
         }
     }
@@ -414,11 +411,8 @@ fn project_name(request: &LoadRequest<'_>, files: &[ComposeFile], findings: &mut
 impl MergedFiles {
     /// Returns the values of secrets from the environment. Messages must not contain them.
     fn secrets(&self) -> Vec<String> {
-        let secrets = self.tree.get("secrets").and_then(Node::as_map);
-        secrets
-            .into_iter()
-            .flat_map(|secrets| secrets.values())
-            .filter_map(|entry| {
+        entries(&self.tree, "secrets")
+            .filter_map(|(_, entry)| {
                 let name = entry.value.get("environment")?.as_text()?;
                 self.variables.get(name).or_else(|| self.outside.get(name))
             })

@@ -10,10 +10,8 @@ use super::tree::{Node, Put, Value};
 
 /// Adds the values to entries of `environment` lists that are only a name.
 pub fn entries(project: &mut Node, variables: &BTreeMap<String, String>) {
-    let services = project.get_mut("services").and_then(Node::as_map_mut);
-    for service in services.into_iter().flat_map(|services| services.values_mut()) {
-        let list = service.value.get_mut("environment").and_then(Node::as_list_mut);
-        for item in list.into_iter().flatten() {
+    for service in project.values_mut("services") {
+        for item in service.items_mut("environment") {
             if let Some(name) = item.as_text()
                 && let Some(value) = variables.get(name)
             {
@@ -26,12 +24,11 @@ pub fn entries(project: &mut Node, variables: &BTreeMap<String, String>) {
 /// Sets `content` of the configs in an included set from their variable. As in docker compose, the
 /// validation of the project then reports two sources for these configs.
 pub fn contents(project: &mut Node, variables: &BTreeMap<String, String>) {
-    let configs = project.get_mut("configs").and_then(Node::as_map_mut);
-    for config in configs.into_iter().flat_map(|configs| configs.values_mut()) {
-        let name = config.value.get("environment").cloned();
+    for config in project.values_mut("configs") {
+        let name = config.get("environment").cloned();
         if let Some(name) = name
             && let Some(value) = name.as_text().and_then(|name| variables.get(name))
-            && let Some(config) = config.value.as_map_mut()
+            && let Some(config) = config.as_map_mut()
         {
             config.put("content", Node::text(value, &name.place));
         }

@@ -10,6 +10,7 @@ mod pools;
 
 use std::collections::HashSet;
 
+use super::canonical::{long, name_map};
 use super::findings::Findings;
 use super::tree::{Mapping, Node, Value};
 
@@ -105,11 +106,9 @@ impl Merger<'_> {
             MergeRule::Replace | MergeRule::Limit => *base = over,
             MergeRule::Sequence => self.sequences(base, over, path, false),
             MergeRule::Hosts => self.sequences(base, over, path, true),
-            MergeRule::Names => self.mappings_of(base, over, path, |node| normalize::names(node, Node::null)),
-            MergeRule::Dependencies => {
-                self.mappings_of(base, over, path, |node| normalize::names(node, normalize::started))
-            }
-            MergeRule::Build => self.mappings_of(base, over, path, normalize::build),
+            MergeRule::Names => self.mappings_of(base, over, path, |node| name_map(node, Node::null)),
+            MergeRule::Dependencies => self.mappings_of(base, over, path, |node| name_map(node, normalize::started)),
+            MergeRule::Build => self.mappings_of(base, over, path, |node| long(node, "context")),
             MergeRule::Driver => self.driver(base, over, path),
             MergeRule::Pools => {
                 if pools::are_lists(base, &over) {
@@ -190,7 +189,7 @@ impl Merger<'_> {
             let name = path.last().map_or("the file", String::as_str);
             let message = format!("cannot merge {} into {} in `{name}`", over.kind(), base.kind());
             let hint = "use the same type, or replace the earlier value with `!override`";
-            self.findings.error_hint(message, &over.place, Some(hint.to_owned()));
+            self.findings.error_hint(message, &over.place, hint);
         }
         base.value = Value::Invalid;
     }

@@ -108,12 +108,7 @@ impl<'a> Derivation<'a> {
 
     /// A merge of lists would claim the names of production too.
     fn drop_replaced_routes(&self, document: &mut Node) {
-        for (name, entry) in document
-            .get_mut("services")
-            .and_then(Node::as_map_mut)
-            .into_iter()
-            .flatten()
-        {
+        for (name, entry) in document.entries_mut("services") {
             let both = self
                 .stated(&["services", name, "x-ingress"])
                 .zip(entry.value.get("x-ingress"));
@@ -126,12 +121,7 @@ impl<'a> Derivation<'a> {
     /// A merge would keep both sources of a secret, and production's command would win.
     fn drop_replaced_sources(&self, document: &mut Node) {
         const SOURCES: [&str; 3] = ["file", "environment", "x-command"];
-        for (name, entry) in document
-            .get_mut("secrets")
-            .and_then(Node::as_map_mut)
-            .into_iter()
-            .flatten()
-        {
+        for (name, entry) in document.entries_mut("secrets") {
             if SOURCES.iter().any(|key| self.stated(&["secrets", name, key]).is_some()) {
                 remove(&mut entry.value, &SOURCES);
             }

@@ -82,19 +82,16 @@ pub fn relative_sources(project: &Node, base: &Base<'_>) -> Vec<PathBuf> {
 
 /// Makes the paths of the merged tree absolute.
 pub fn resolve(project: &mut Node, base: &Base<'_>) {
-    let services = project.get_mut("services").and_then(Node::as_map_mut);
-    for service in services.into_iter().flat_map(|services| services.values_mut()) {
-        self::service(&mut service.value, base);
+    for service in project.values_mut("services") {
+        self::service(service, base);
     }
     for kind in ["configs", "secrets"] {
-        let objects = project.get_mut(kind).and_then(Node::as_map_mut);
-        for object in objects.into_iter().flat_map(|objects| objects.values_mut()) {
-            base.fix_host(object.value.get_mut("file"));
+        for object in project.values_mut(kind) {
+            base.fix_host(object.get_mut("file"));
         }
     }
-    let volumes = project.get_mut("volumes").and_then(Node::as_map_mut);
-    for volume in volumes.into_iter().flat_map(|volumes| volumes.values_mut()) {
-        bound_volume(&mut volume.value, base);
+    for volume in project.values_mut("volumes") {
+        bound_volume(volume, base);
     }
 }
 
@@ -104,28 +101,26 @@ fn service(service: &mut Node, base: &Base<'_>) {
     }
     if let Some(build) = service.get_mut("build") {
         base.fix_context(build.get_mut("context"));
-        let contexts = build.get_mut("additional_contexts").and_then(Node::as_map_mut);
-        for context in contexts.into_iter().flat_map(|contexts| contexts.values_mut()) {
-            base.fix_context(Some(&mut context.value));
+        for context in build.values_mut("additional_contexts") {
+            base.fix_context(Some(context));
         }
-        let keys = build.get_mut("ssh").and_then(Node::as_map_mut);
-        for key in keys.into_iter().flat_map(|keys| keys.values_mut()) {
-            base.fix_host(Some(&mut key.value));
+        for key in build.values_mut("ssh") {
+            base.fix_host(Some(key));
         }
     }
-    for file in list(service.get_mut("env_file")) {
+    for file in service.items_mut("env_file") {
         base.fix(file.get_mut("path"));
     }
-    for file in list(service.get_mut("label_file")) {
+    for file in service.items_mut("label_file") {
         base.fix(Some(file));
     }
-    for mount in list(service.get_mut("volumes")) {
+    for mount in service.items_mut("volumes") {
         if mount.get("type").and_then(Node::as_text) == Some("bind") {
             base.fix_host(mount.get_mut("source"));
         }
     }
     if let Some(develop) = service.get_mut("develop") {
-        for watch in list(develop.get_mut("watch")) {
+        for watch in develop.items_mut("watch") {
             base.fix(watch.get_mut("path"));
         }
     }
@@ -142,10 +137,6 @@ fn bound_volume(volume: &mut Node, base: &Base<'_>) {
     {
         base.fix_host(options.get_mut("device"));
     }
-}
-
-fn list(node: Option<&mut Node>) -> impl Iterator<Item = &mut Node> {
-    node.and_then(Node::as_list_mut).into_iter().flatten()
 }
 
 /// Returns the relative path between two directories without access to the disk. Both must be

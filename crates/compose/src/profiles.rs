@@ -3,24 +3,16 @@
 use std::collections::BTreeSet;
 
 use super::tree::{Mapping, Node};
+use super::typed::read::entries;
 
 /// Inactive services by name.
 pub type Disabled = Mapping;
 
 /// Removes the services whose profiles are not active, and returns them.
 pub fn choose(project: &mut Node, active: &[String]) -> Disabled {
-    let mut disabled = Disabled::default();
-    let Some(services) = project.get_mut("services").and_then(Node::as_map_mut) else {
-        return disabled;
-    };
-    for (name, entry) in std::mem::take(services) {
-        let to = if is_active(&entry.value, active) {
-            &mut *services
-        } else {
-            &mut disabled
-        };
-        to.insert(name, entry);
-    }
+    let services = project.get_mut("services").and_then(Node::as_map_mut);
+    let mut disabled = services.map(std::mem::take).unwrap_or_default();
+    enable(project, &mut disabled, active);
     disabled
 }
 
@@ -41,11 +33,8 @@ pub fn enable(project: &mut Node, disabled: &mut Disabled, active: &[String]) {
 
 /// Returns the profiles of all services in alphabetical order.
 pub fn all(project: &Node) -> Vec<String> {
-    let services = project.get("services").and_then(Node::as_map);
-    let named: BTreeSet<&str> = services
-        .into_iter()
-        .flat_map(|services| services.values())
-        .flat_map(|entry| of(&entry.value))
+    let named: BTreeSet<&str> = entries(project, "services")
+        .flat_map(|(_, entry)| of(&entry.value))
         .collect();
     named.into_iter().map(str::to_owned).collect()
 }

@@ -49,7 +49,7 @@ fn check_labels(owner: &Node, findings: &mut Findings) {
         if let Some(prefix) = prefix_of(label) {
             let message = format!("the label `{label}` has the reserved prefix `{prefix}`");
             let hint = "remove the label, or use a prefix of your own, such as `com.example.`";
-            findings.error_hint(message, &entry.key, Some(hint.to_owned()));
+            findings.error_hint(message, &entry.key, hint);
         }
     }
 }

@@ -11,6 +11,7 @@ use super::profiles::{self, Disabled};
 use super::request::LoadRequest;
 use super::source::Diagnostic;
 use super::tree::{Mapping, Node};
+use super::typed::read::entries;
 
 /// Activates the profiles of services that are requested by name.
 pub fn enable(project: &mut Node, disabled: &mut Disabled, request: &LoadRequest<'_>) {
@@ -70,13 +71,13 @@ fn only(services: &mut Mapping, disabled: &mut Disabled, names: &[String], findi
         let Some(entry) = services.get(&name).filter(|_| !wanted.contains(&name)) else {
             continue;
         };
-        for (dependency, dependency_entry) in dependencies(&entry.value) {
+        for (dependency, dependency_entry) in entries(&entry.value, "depends_on") {
             if services.contains_key(dependency) {
                 waiting.push(dependency.clone());
             } else if dependency_entry.value.get("required").is_none_or(Node::is_true) {
                 let message = format!("the service `{name}` depends on `{dependency}`, which is disabled");
-                let hint = "activate one of its profiles with `--profile`".to_owned();
-                findings.error_hint(message, &dependency_entry.key, Some(hint));
+                let hint = "activate one of its profiles with `--profile`";
+                findings.error_hint(message, &dependency_entry.key, hint);
             }
         }
         wanted.insert(name);
@@ -91,11 +92,6 @@ fn only(services: &mut Mapping, disabled: &mut Disabled, names: &[String], findi
             disabled.insert(name, entry);
         }
     }
-}
-
-fn dependencies(service: &Node) -> &Mapping {
-    static NONE: std::sync::LazyLock<Mapping> = std::sync::LazyLock::new(Mapping::default);
-    service.get("depends_on").and_then(Node::as_map).unwrap_or(&NONE)
 }
 
 /// Matches a whole name against a shell pattern (`*`, `?`, `[a-z]`, `\\`).
@@ -169,13 +165,7 @@ impl UsedResources {
         let mut used = UsedResources::default();
         for entry in services.values() {
             let service = &entry.value;
-            let keys = |key: &str| -> Vec<String> {
-                let mapping = service.get(key).and_then(Node::as_map);
-                mapping
-                    .into_iter()
-                    .flat_map(|mapping| mapping.keys().cloned())
-                    .collect()
-            };
+            let keys = |key| entries(service, key).map(|(name, _)| name.clone());
             used.networks.extend(keys("networks"));
             used.models.extend(keys("models"));
             let sources = |node: Option<&Node>| -> Vec<String> {

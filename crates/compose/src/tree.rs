@@ -188,6 +188,28 @@ impl Node {
         self.as_map_mut()?.get_mut(key).map(|entry| &mut entry.value)
     }
 
+    /// Returns the entries of the mapping under `key`.
+    pub(crate) fn entries_mut(&mut self, key: &str) -> impl Iterator<Item = (&String, &mut Entry)> {
+        self.get_mut(key).and_then(Node::as_map_mut).into_iter().flatten()
+    }
+
+    /// Returns the values of the mapping under `key`.
+    pub(crate) fn values_mut(&mut self, key: &str) -> impl Iterator<Item = &mut Node> {
+        self.entries_mut(key).map(|(_, entry)| &mut entry.value)
+    }
+
+    /// Returns the items of the list under `key`.
+    pub(crate) fn items_mut(&mut self, key: &str) -> impl Iterator<Item = &mut Node> {
+        self.get_mut(key).and_then(Node::as_list_mut).into_iter().flatten()
+    }
+
+    /// Adds a value with the place of this node, if this is a mapping without `key`.
+    pub(crate) fn set_default(&mut self, key: &str, value: Value) {
+        if let Value::Map(mapping) = &mut self.value {
+            mapping.put_default(key, Node::new(value, self.place.clone()));
+        }
+    }
+
     /// Returns a scalar as text, as docker compose writes it into labels and variables.
     pub fn scalar_text(&self) -> Option<String> {
         match &self.value {

@@ -137,7 +137,7 @@ fn key(item: &mut Node, identity: DuplicateKey, findings: &mut Findings) -> Opti
                         }
                         _ => "set `target` to the path in the container".to_owned(),
                     };
-                    findings.error_hint(format!("the {what} needs `target`"), &item.place, Some(hint));
+                    findings.error_hint(format!("the {what} needs `target`"), &item.place, hint);
                     item.value = Value::Invalid;
                 }
                 text

@@ -5,31 +5,28 @@
 use std::net::IpAddr;
 
 use super::findings::Findings;
-use super::tree::{Entry, Mapping, Node, Value};
+use super::tree::{Entry, Mapping, Node};
+use super::typed::read::{self, entries};
 use super::values::words;
 
 /// Checks the merged files.
 pub fn check(project: &Node, findings: &mut Findings) {
-    for (name, entry) in section(project, "volumes") {
+    for (name, entry) in entries(project, "volumes") {
         external_volume(name, &entry.value, findings);
     }
-    for (name, entry) in section(project, "configs") {
+    for (name, entry) in entries(project, "configs") {
         one_source(name, "config", &["file", "environment", "content"], entry, findings);
     }
-    for (name, entry) in section(project, "secrets") {
+    for (name, entry) in entries(project, "secrets") {
         // Docker Compose needs `file` or `environment`, so a file for both tools has one next to the command.
         match entry.value.get("x-command") {
             Some(command) => secret_command(command, findings),
             None => one_source(name, "secret", &["file", "environment"], entry, findings),
         }
     }
-    for (_, entry) in section(project, "services") {
+    for (_, entry) in entries(project, "services") {
         service(&entry.value, findings);
     }
-}
-
-fn section<'a>(project: &'a Node, kind: &str) -> impl Iterator<Item = (&'a String, &'a Entry)> {
-    project.get(kind).and_then(Node::as_map).into_iter().flatten()
 }
 
 fn external_volume(name: &str, volume: &Node, findings: &mut Findings) {
@@ -59,7 +56,7 @@ fn one_source(name: &str, what: &str, keys: &[&str], entry: &Entry, findings: &m
             findings.error_hint(
                 format!("the {what} `{name}` has no source"),
                 &entry.key,
-                Some(format!("set one of {} and `external`", known.join(", "))),
+                format!("set one of {} and `external`", known.join(", ")),
             );
         }
         [] | [_] => {}
@@ -77,11 +74,11 @@ fn secret_command(command: &Node, findings: &mut Findings) {
         counts.is_some_and(|(own, longer)| !own.is_empty() && own.len() < longer.len())
     };
     if !command.as_text().is_none_or(is_whole) || command.as_list().is_some_and(<[Node]>::is_empty) {
-        let hint = "it runs without a shell; for a pipe, write `sh -c '… | …'`".to_owned();
+        let hint = "it runs without a shell; for a pipe, write `sh -c '… | …'`";
         findings.error_hint(
             "`x-command` must be one program with its arguments",
             &command.place,
-            Some(hint),
+            hint,
         );
     }
 }
@@ -124,10 +121,5 @@ fn both_count_and_names(device: &Mapping, findings: &mut Findings) {
 }
 
 fn list<'a>(node: Option<&'a Node>, key: &str) -> impl Iterator<Item = &'a Node> {
-    let list = node.and_then(|node| node.get(key)).map(|node| &node.value);
-    let list = match list {
-        Some(Value::List(list)) => &list[..],
-        _ => &[],
-    };
-    list.iter()
+    node.into_iter().flat_map(move |node| read::list(node, key))
 }

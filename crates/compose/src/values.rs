@@ -20,9 +20,8 @@ pub use texts::go_text;
 pub fn convert(project: &mut Node, findings: &mut Findings) {
     let mut converter = ValueConverter { findings };
     converter.object(project, &schema::ROOT, "the file");
-    let groups = project.get_mut("x-hosts").and_then(Node::as_map_mut);
-    for group in groups.into_iter().flat_map(|groups| groups.values_mut()) {
-        if let Some(labels) = group.value.get_mut("labels") {
+    for group in project.values_mut("x-hosts") {
+        if let Some(labels) = group.get_mut("labels") {
             converter.value(labels, Type::TextMap, "`labels`");
         }
     }

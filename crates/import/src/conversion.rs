@@ -96,15 +96,8 @@ impl Conversion {
     /// Adds a volume if it is missing. It has an explicit `name`, so its name on the host has no
     /// project prefix.
     pub(crate) fn volume(&mut self, name: &str) {
-        let volume = ComposeVolume {
-            driver: None,
-            driver_opts: IndexMap::new(),
-            external: None,
-            labels: Labels::default(),
-            name: Some(name.to_owned()),
-        };
         let volumes = &mut self.compose.volumes.0;
-        volumes.entry(name.to_owned()).or_insert(MapOrEmpty::Map(volume));
+        volumes.entry(name.to_owned()).or_insert(named_volume(name));
     }
 
     /// Returns the network with this name, and adds it if it is missing.
@@ -174,13 +167,8 @@ impl Conversion {
         place: &Place,
     ) {
         self.note(at, what, value, why);
-        let found = Diagnostic::warning(
-            format!("`{what}` is a comment in the output: {why}"),
-            Some(place.clone()),
-        );
-        if !self.warnings.contains(&found) {
-            self.warnings.push(found);
-        }
+        let message = format!("`{what}` is a comment in the output: {why}");
+        self.add_warning(Diagnostic::warning(message, Some(place.clone())));
     }
 
     /// Reports a key that the format of the input does not have. The comment does not show its
@@ -194,7 +182,17 @@ impl Conversion {
     /// warning.
     pub(crate) fn warn(&mut self, at: OutputPath, text: &str, place: &Place) {
         self.add_comment(at, text);
-        let found = Diagnostic::warning(text, Some(place.clone()));
+        self.add_warning(Diagnostic::warning(text, Some(place.clone())));
+    }
+
+    /// Does the same as [`Conversion::warn`] for a value that depends on a variable without an answer.
+    pub(crate) fn warn_of_variable(&mut self, at: OutputPath, text: &str, place: &Place) {
+        self.add_comment(at, text);
+        let hint = "set the variable in a file for `--answers`";
+        self.add_warning(Diagnostic::warning(text, Some(place.clone())).hint(hint));
+    }
+
+    fn add_warning(&mut self, found: Diagnostic) {
         if !self.warnings.contains(&found) {
             self.warnings.push(found);
         }
@@ -223,4 +221,22 @@ impl Conversion {
             self.errors.push(found);
         }
     }
+}
+
+/// Returns a volume without settings.
+pub(crate) fn empty_volume() -> ComposeVolume {
+    ComposeVolume {
+        driver: None,
+        driver_opts: IndexMap::new(),
+        external: None,
+        labels: Labels::default(),
+        name: None,
+    }
+}
+
+/// Returns a volume with this name on the host.
+pub(crate) fn named_volume(name: &str) -> MapOrEmpty<ComposeVolume> {
+    let mut volume = empty_volume();
+    volume.name = Some(name.to_owned());
+    MapOrEmpty::Map(volume)
 }

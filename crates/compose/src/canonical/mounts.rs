@@ -18,8 +18,8 @@ pub fn canonical(node: &mut Node, written: bool, findings: &mut Findings) {
             Err(_) if written => {}
             Err(why) => {
                 let message = format!("invalid volume `{text}`: {why}");
-                let hint = "write `[SOURCE:]TARGET[:OPTIONS]`".to_owned();
-                findings.error_hint(message, &item.place, Some(hint));
+                let hint = "write `[SOURCE:]TARGET[:OPTIONS]`";
+                findings.error_hint(message, &item.place, hint);
                 item.value = Value::Invalid;
             }
         }
@@ -53,20 +53,16 @@ impl ShortMount {
         if parts.iter().any(String::is_empty) {
             return Err("empty section between colons");
         }
-        let mut parts = parts.into_iter();
-        let spec = match (parts.next(), parts.next()) {
-            (Some(target), None) => (None, target),
-            (source, Some(target)) => (source, target),
-            (None, None) => return Err("it is empty"),
+        let (source, target, options) = match &parts[..] {
+            [target] => (None, target, None),
+            [source, target] => (Some(source), target, None),
+            [source, target, options] => (Some(source), target, Some(options)),
+            _ => return Err("too many colons"),
         };
-        let options = parts.next();
-        if parts.next().is_some() {
-            return Err("too many colons");
-        }
         Ok(ShortMount {
-            source: spec.0,
-            target: spec.1,
-            options,
+            source: source.cloned(),
+            target: target.clone(),
+            options: options.cloned(),
             is_very_short: false,
         })
     }

@@ -36,7 +36,7 @@ pub fn canonical(node: &mut Node, written: bool, findings: &mut Findings) {
                         Some((ports, protocol @ ("tcp" | "udp" | "sctp"))) => format!("write `{ports}/{protocol}`"),
                         _ => HINT.to_owned(),
                     };
-                    findings.error_hint(message, &item.place, Some(hint));
+                    findings.error_hint(message, &item.place, hint);
                     ports.push(Node::new(Value::Invalid, item.place));
                 }
             }
@@ -108,13 +108,9 @@ fn short(text: &str, place: &Place) -> Result<Vec<Node>, String> {
 type PortRange = std::ops::RangeInclusive<u16>;
 
 fn range(text: &str, least: u16) -> Result<PortRange, String> {
-    let (first, last) = match text.split_once('-') {
-        Some((first, last)) => (port(first, least)?, port(last, least)?),
-        None => {
-            let port = port(text, least)?;
-            (port, port)
-        }
-    };
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    let first = port(first, least)?;
+    let last = port(last, least)?;
     if last < first {
         return Err(format!("the range `{text}` ends before it starts"));
     }

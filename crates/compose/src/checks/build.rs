@@ -3,6 +3,7 @@
 use super::CheckedProject;
 use crate::findings::Findings;
 use crate::tree::Node;
+use crate::typed::read::{entries, list};
 
 pub fn check(whole: &CheckedProject<'_>, name: &str, service: &Node, findings: &mut Findings) {
     let Some(build) = service.get("build") else { return };
@@ -13,8 +14,7 @@ pub fn check(whole: &CheckedProject<'_>, name: &str, service: &Node, findings: &
         let message = "`dockerfile` and `dockerfile_inline` are mutually exclusive";
         findings.error(message, &inline.place);
     }
-    let contexts = build.get("additional_contexts").and_then(Node::as_map);
-    for (context, entry) in contexts.into_iter().flatten() {
+    for (context, entry) in entries(build, "additional_contexts") {
         let node = &entry.value;
         if let Some(other) = node.as_text().and_then(|text| text.strip_prefix("service:")) {
             whole.service_exists(other, &node.place, findings);
@@ -26,14 +26,14 @@ pub fn check(whole: &CheckedProject<'_>, name: &str, service: &Node, findings: &
             }
         }
     }
-    for secret in super::services::list(build, "secrets") {
+    for secret in list(build, "secrets") {
         if let Some(source) = secret.get("source")
             && let Some(text) = source.as_text()
         {
             whole.defined("secrets", "secret", text, &source.place, findings);
         }
     }
-    let platforms = super::services::list(build, "platforms");
+    let platforms = list(build, "platforms");
     if let Some(platform) = non_empty_text(service, "platform")
         && !platforms.is_empty()
         && !platforms.iter().any(|node| node.as_text() == platform.as_text())

@@ -5,6 +5,7 @@ use std::collections::HashSet;
 use crate::findings::Findings;
 use crate::source::Place;
 use crate::tree::Node;
+use crate::typed::read::entries;
 
 /// Reports each cycle of `depends_on` once, with its path.
 pub fn check(project: &Node, findings: &mut Findings) {
@@ -48,12 +49,9 @@ pub fn check(project: &Node, findings: &mut Findings) {
 /// Returns the dependencies of a service in reverse order.
 fn dependencies<'a>(project: &'a Node, name: &str) -> Vec<(&'a str, &'a Place)> {
     let service = project.get("services").and_then(|services| services.get(name));
-    let depends_on = service
-        .and_then(|service| service.get("depends_on"))
-        .and_then(Node::as_map);
-    let mut names: Vec<(&str, &Place)> = depends_on
+    let mut names: Vec<(&str, &Place)> = service
         .into_iter()
-        .flatten()
+        .flat_map(|service| entries(service, "depends_on"))
         .map(|(name, entry)| (name.as_str(), &entry.key))
         .collect();
     names.reverse();

@@ -22,14 +22,14 @@ fn replicas(service: &Node, findings: &mut Findings) {
         && left != right
     {
         let message = format!("`scale` is {left}, but `deploy.replicas` is {right}");
-        findings.error_hint(message, &scale.place, Some("set only `deploy.replicas`".to_owned()));
+        findings.error_hint(message, &scale.place, "set only `deploy.replicas`");
     }
     let wanted = number(scale).or(number(replicas)).unwrap_or(1);
     if let Some(name) = service.get("container_name").filter(|name| name.as_text() != Some(""))
         && wanted > 1
     {
         let message = format!("`container_name` allows only one replica, not {wanted}: container names are unique");
-        findings.error_hint(message, &name.place, Some("remove `container_name`".to_owned()));
+        findings.error_hint(message, &name.place, "remove `container_name`");
     }
 }
 
@@ -68,7 +68,7 @@ fn doubled_limits(service: &Node, findings: &mut Findings) {
                 None => format!("`{old}` is set, but `deploy.resources.{kind}` has no `{new}`"),
             };
             let hint = format!("set only `deploy.resources.{kind}.{new}`");
-            findings.error_hint(message, &left.place, Some(hint));
+            findings.error_hint(message, &left.place, hint);
         }
     }
 }
@@ -80,13 +80,11 @@ fn amount(node: Option<&Node>) -> f64 {
 
 /// Copies `scale` to `deploy.replicas` if the service has `deploy`.
 pub fn share_scale(project: &mut Node) {
-    let services = project.get_mut("services").and_then(Node::as_map_mut);
-    for service in services.into_iter().flat_map(|services| services.values_mut()) {
+    for service in project.values_mut("services") {
         let scale = service
-            .value
             .get("scale")
             .and_then(|scale| Some((number(Some(scale))?, scale.place.clone())));
-        let deploy = service.value.get_mut("deploy").and_then(Node::as_map_mut);
+        let deploy = service.get_mut("deploy").and_then(Node::as_map_mut);
         if let (Some((scale, place)), Some(deploy)) = (scale, deploy) {
             deploy.put("replicas", Node::new(Value::Integer(scale), place));
         }

@@ -2,9 +2,9 @@
 
 use std::collections::HashSet;
 
-use super::services::list;
 use crate::findings::Findings;
 use crate::tree::Node;
+use crate::typed::read::list;
 
 pub fn check(service: &Node, findings: &mut Findings) {
     let mut seen: HashSet<&str> = HashSet::new();

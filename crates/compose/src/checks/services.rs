@@ -4,6 +4,7 @@ use super::CheckedProject;
 use crate::findings::Findings;
 use crate::model::glance;
 use crate::tree::{Entry, Node};
+use crate::typed::read::{entries, list};
 
 pub fn check(whole: &CheckedProject<'_>, name: &str, entry: &Entry, findings: &mut Findings) {
     let service = &entry.value;
@@ -15,7 +16,7 @@ pub fn check(whole: &CheckedProject<'_>, name: &str, entry: &Entry, findings: &m
         findings.error_hint(
             format!("the service `{name}` has neither `image` nor `build`"),
             &entry.key,
-            Some("set `image` or `build`".to_owned()),
+            "set `image` or `build`",
         );
     }
     glance_image(service, findings);
@@ -49,7 +50,7 @@ pub fn check(whole: &CheckedProject<'_>, name: &str, entry: &Entry, findings: &m
             whole.defined("secrets", "secret", name, &reference.place, findings);
         }
     }
-    for (model, entry) in service.get("models").and_then(Node::as_map).into_iter().flatten() {
+    for (model, entry) in entries(service, "models") {
         whole.defined("models", "model", model, &entry.key, findings);
     }
     constraints(whole, service, findings);
@@ -65,17 +66,11 @@ fn glance_image(service: &Node, findings: &mut Findings) {
         ),
         _ => return,
     };
-    findings.error_hint(message, &image.place, Some(hint.to_owned()));
-}
-
-pub fn list<'a>(node: &'a Node, key: &str) -> &'a [Node] {
-    node.get(key).and_then(Node::as_list).unwrap_or_default()
+    findings.error_hint(message, &image.place, hint);
 }
 
 fn depends_on(whole: &CheckedProject<'_>, service: &Node, findings: &mut Findings) {
-    let dependencies = service.get("depends_on").and_then(Node::as_map);
-    let dependencies = dependencies.into_iter().flatten();
-    for (dependency, entry) in dependencies.filter(|(_, entry)| !entry.value.is_invalid()) {
+    for (dependency, entry) in entries(service, "depends_on").filter(|(_, entry)| !entry.value.is_invalid()) {
         let required = entry.value.get("required").is_some_and(Node::is_true);
         if required || !whole.disabled.contains_key(dependency) {
             whole.service_exists(dependency, &entry.key, findings);
@@ -110,8 +105,8 @@ fn healthcheck(service: &Node, findings: &mut Findings) {
         && !matches!(text, "CMD" | "CMD-SHELL" | "NONE")
     {
         let message = format!("a list in `test` must begin with `CMD`, `CMD-SHELL` or `NONE`, not `{text}`");
-        let hint = "use a string to run the command in a shell".to_owned();
-        findings.error_hint(message, &first.place, Some(hint));
+        let hint = "use a string to run the command in a shell";
+        findings.error_hint(message, &first.place, hint);
     }
 }
 
@@ -146,8 +141,8 @@ fn constraints(whole: &CheckedProject<'_>, service: &Node, findings: &mut Findin
         let Some((left, right)) = text.split_once("==") else {
             if !text.contains("!=") {
                 let message = format!("invalid placement constraint `{text}`");
-                let hint = "write `node.labels.KEY == VALUE` or `node.labels.KEY != VALUE`".to_owned();
-                findings.error_hint(message, &constraint.place, Some(hint));
+                let hint = "write `node.labels.KEY == VALUE` or `node.labels.KEY != VALUE`";
+                findings.error_hint(message, &constraint.place, hint);
             }
             continue;
         };

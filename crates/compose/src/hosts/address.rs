@@ -32,7 +32,7 @@ pub(crate) fn apply(project: &mut Project, tree: &Node, findings: &mut Findings)
     };
     match read {
         Some(Ok(address)) => project.pool.ingress.address = address,
-        Some(Err((message, hint))) => findings.error_hint(message, &node.place, Some(hint.to_owned())),
+        Some(Err((message, hint))) => findings.error_hint(message, &node.place, hint),
         None => {}
     }
 }

@@ -28,7 +28,7 @@ pub(super) fn settings(pool: &Node, base: &Base<'_>, findings: &mut Findings) ->
     };
     let mut refuse = |is_wrong: bool, section, key, problem: &str, hint: &str| {
         if let Some(node) = node(section, key).filter(|_| is_wrong) {
-            findings.error_hint(format!("`{key}` {problem}"), &node.place, Some(hint.to_owned()));
+            findings.error_hint(format!("`{key}` {problem}"), &node.place, hint);
         }
     };
     // Swarm would read braces as a template.

@@ -1,10 +1,9 @@
 //! Reads `x-pool.networks`: the addresses and the MTU of overlay networks.
 
-use std::ops::RangeInclusive;
-
 use crate::findings::Findings;
 use crate::model::{Cidr, PoolNetworks};
-use crate::tree::{Node, Value};
+use crate::tree::Node;
+use crate::typed::read::whole;
 
 /// The prefix length of subnets if `networks` is only a range.
 const SHORT_FORM_SIZE: u8 = 24;
@@ -26,8 +25,8 @@ pub(super) fn settings(pool: &Node, findings: &mut Findings) -> PoolNetworks {
     }
     let settings = PoolNetworks {
         range: node.get("pool").and_then(|range| address_range(range, findings)),
-        size: number(node, "size", 16..=26, findings),
-        mtu: number(node, "mtu", 1280..=9216, findings),
+        size: whole(node, "size", 16, 26, findings),
+        mtu: whole(node, "mtu", 1280, 9216, findings),
         ..defaults
     };
     let size = settings.subnet_size();
@@ -35,10 +34,10 @@ pub(super) fn settings(pool: &Node, findings: &mut Findings) -> PoolNetworks {
         findings.error_hint(
             format!("the range {range} has fewer than four subnets of size /{size}"),
             &node.get("size").unwrap_or(node).place,
-            Some(format!(
+            format!(
                 "use a larger `pool`, or set `size` to {} or more",
                 range.prefix + LEAST_SUBNET_BITS
-            )),
+            ),
         );
     }
     settings
@@ -51,32 +50,7 @@ fn address_range(node: &Node, findings: &mut Findings) -> Option<Cidr> {
     let range = Cidr::parse(text).filter(is_valid);
     if range.is_none() {
         let hint = "use an IPv4 network with a prefix length from 8 to 22, such as `10.128.0.0/16`";
-        findings.error_hint(
-            format!("invalid address range `{text}`"),
-            &node.place,
-            Some(hint.to_owned()),
-        );
+        findings.error_hint(format!("invalid address range `{text}`"), &node.place, hint);
     }
     range
-}
-
-fn number<T: TryFrom<i128>>(
-    settings: &Node,
-    key: &str,
-    allowed: RangeInclusive<i128>,
-    findings: &mut Findings,
-) -> Option<T> {
-    let node = settings.get(key)?;
-    let Value::Integer(number) = node.value else {
-        return None;
-    };
-    if !allowed.contains(&number) {
-        let (least, most) = allowed.into_inner();
-        findings.error(
-            format!("`{key}` must be from {least} to {most}, not {number}"),
-            &node.place,
-        );
-        return None;
-    }
-    T::try_from(number).ok()
 }

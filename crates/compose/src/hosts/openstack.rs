@@ -12,6 +12,7 @@ use crate::model::{
 };
 use crate::paths::Base;
 use crate::tree::{Mapping, Node, Value};
+use crate::typed::read::{optional_flag, texts};
 use crate::units;
 
 /// The default address range of a network that Hoist creates.
@@ -63,15 +64,15 @@ pub fn settings(node: &Node, base: &Base<'_>, findings: &mut Findings) -> Openst
             _ => None,
         },
         cacert: reader.path("cacert"),
-        insecure: reader.flag("insecure").unwrap_or(false),
+        insecure: optional_flag(node, "insecure").unwrap_or(false),
         image: reader.reference("image"),
         flavor: reader.reference("flavor"),
         availability_zone: reader.text("availability_zone"),
-        zones: reader.zones(),
+        zones: texts(node, "availability_zone"),
         server_group: reader.server_group(),
         boot_volume: reader.boot_volume(),
         root_disk: reader.number("root_disk", 1, i128::from(u32::MAX)),
-        config_drive: reader.flag("config_drive"),
+        config_drive: optional_flag(node, "config_drive"),
         metadata: reader.metadata(),
         user_data: reader.path("user_data"),
         timeout: reader.timeout().unwrap_or(usual.timeout),
@@ -91,7 +92,7 @@ pub fn settings(node: &Node, base: &Base<'_>, findings: &mut Findings) -> Openst
             Some(6) => Some(IpVersion::V6),
             _ => None,
         },
-        port_security: reader.flag("port_security"),
+        port_security: optional_flag(node, "port_security"),
         security_groups: reader.references("security_groups"),
         allow: super::cidrs(reader.node, "allow", reader.findings).unwrap_or(usual.allow),
         publish_to: super::cidrs(reader.node, "publish_to", reader.findings).unwrap_or(usual.publish_to),
@@ -111,7 +112,7 @@ pub fn require(group: &str, settings: &Node, findings: &mut Findings) {
             findings.error_hint(
                 format!("the group `{group}` has no `{key}`"),
                 &settings.place,
-                Some(format!("set `{key}` in the group or, for all groups, in `x-openstack`")),
+                format!("set `{key}` in the group or, for all groups, in `x-openstack`"),
             );
         }
     }
@@ -137,13 +138,6 @@ impl SettingsReader<'_> {
         self.node.get(key)?.as_text().map(str::to_owned)
     }
 
-    fn flag(&self, key: &str) -> Option<bool> {
-        match self.node.get(key)?.value {
-            Value::Bool(value) => Some(value),
-            _ => None,
-        }
-    }
-
     fn path(&self, key: &str) -> Option<PathBuf> {
         Some(self.base.absolute(self.node.get(key)?.as_text()?))
     }
@@ -163,11 +157,6 @@ impl SettingsReader<'_> {
         list.iter().filter_map(read).collect()
     }
 
-    fn zones(&self) -> Vec<String> {
-        let list = self.node.get("availability_zone").and_then(Node::as_list);
-        list.unwrap_or_default().iter().filter_map(Node::scalar_text).collect()
-    }
-
     fn bastion(&mut self) -> Option<Bastion> {
         let node = self.node.get("bastion")?;
         let parsed = match node.scalar_text()?.as_str() {
@@ -175,10 +164,10 @@ impl SettingsReader<'_> {
             "true" => return Some(Bastion::FirstHost),
             line => super::ssh::parse_ssh(line),
         };
-        let hint = "write `[USER@]HOST[:PORT]`, or `true` for the first host of the pool".to_owned();
+        let hint = "write `[USER@]HOST[:PORT]`, or `true` for the first host of the pool";
         let report = |why| {
             self.findings
-                .error_hint(format!("invalid `bastion`: {why}"), &node.place, Some(hint))
+                .error_hint(format!("invalid `bastion`: {why}"), &node.place, hint)
         };
         parsed.map_err(report).ok().map(Bastion::Existing)
     }
@@ -301,7 +290,7 @@ impl SettingsReader<'_> {
                 };
                 let message = format!("`cidr` must be the address of a network, not of a host: `{text}`");
                 let hint = format!("write `{fit}`");
-                self.findings.error_hint(message, &node.place, Some(hint));
+                self.findings.error_hint(message, &node.place, hint);
             }
             Some(_) => {}
         }
@@ -365,17 +354,17 @@ impl SettingsReader<'_> {
                 if let Some(version) = self.node.get("ip_version")
                     && matches!(version.value, Value::Integer(6))
                 {
-                    let hint = "remove `floating_ip` or `ip_version`".to_owned();
+                    let hint = "remove `floating_ip` or `ip_version`";
                     let message = "`floating_ip` requires IPv4, but `ip_version` is 6";
-                    self.findings.error_hint(message, &node.place, Some(hint));
+                    self.findings.error_hint(message, &node.place, hint);
                 }
                 let network = match node.get("network") {
                     Some(network) if name_or_id(node).is_none() => network,
                     None if node.get("addresses").or(node.get("keep")).is_none() => node,
                     _ => {
-                        let hint = "write `{network: NAME, addresses: […], keep: true}`".to_owned();
+                        let hint = "write `{network: NAME, addresses: […], keep: true}`";
                         let message = "this form of `floating_ip` needs `network`, and neither `name` nor `id`";
-                        self.findings.error_hint(message, &node.place, Some(hint));
+                        self.findings.error_hint(message, &node.place, hint);
                         return FloatingIp::Unset;
                     }
                 };

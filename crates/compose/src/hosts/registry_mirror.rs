@@ -17,7 +17,7 @@ pub(super) fn upstream(pool: &Node, findings: &mut Findings) -> Option<String> {
     let is_part_of_host = |c: char| c.is_ascii_alphanumeric() || ".-_:[]".contains(c);
     if !host.is_some_and(|host| !host.is_empty() && host.chars().all(is_part_of_host)) {
         let hint = format!("use only a scheme, a host and a port, such as `{DOCKER_HUB}`");
-        findings.error_hint("`upstream` is not the URL of a registry", &node.place, Some(hint));
+        findings.error_hint("`upstream` is not the URL of a registry", &node.place, hint);
         return None;
     }
     Some(url.to_owned())

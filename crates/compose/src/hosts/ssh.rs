@@ -18,9 +18,7 @@ pub fn hosts(group: &str, node: &Node, base: &Base<'_>, findings: &mut Findings)
                     findings.error_hint(
                         format!("invalid SSH host `{line}`: {why}"),
                         &item.place,
-                        Some(
-                            "write `[USER@]HOST[:PORT]`, with an IPv6 address in brackets if a port follows".to_owned(),
-                        ),
+                        "write `[USER@]HOST[:PORT]`, with an IPv6 address in brackets if a port follows",
                     );
                     None
                 }
@@ -33,7 +31,7 @@ pub fn hosts(group: &str, node: &Node, base: &Base<'_>, findings: &mut Findings)
         if hosts.iter().any(|other| other.number == host.number) {
             let message = format!("two hosts of the group `{group}` have the number {}", host.number);
             let hint = "set `number`; without it, an entry gets the number after the previous one";
-            findings.error_hint(message, &item.place, Some(hint.to_owned()));
+            findings.error_hint(message, &item.place, hint);
         }
         if hosts
             .iter()

@@ -33,7 +33,7 @@ pub(super) fn check(route: &IngressRoute, node: &Node, findings: &mut Findings) 
     let options = &route.options;
     let mut refuse = |is_wrong: bool, key: &str, message: &str, hint: &str| {
         if let Some(value) = node.get(key).filter(|_| is_wrong) {
-            findings.error_hint(message.to_owned(), &value.place, Some(hint.to_owned()));
+            findings.error_hint(message, &value.place, hint);
         }
     };
     if options.automatic_tls {

@@ -50,7 +50,7 @@ pub(super) fn read(node: &Node, findings: &mut Findings) -> Job {
             }
             (_, Some((_, replacement))) if entries.is_some() => {
                 let hint = format!("remove it, and set `{replacement}` in the entry of `schedule`");
-                findings.error_hint(format!("`{key}` does not apply to a list"), &entry.key, Some(hint));
+                findings.error_hint(format!("`{key}` does not apply to a list"), &entry.key, hint);
             }
             _ => {}
         }
@@ -91,15 +91,15 @@ fn of_string(node: &Node, findings: &mut Findings) -> Job {
 fn check_times(job: &Job, node: &Node, [expression, zone]: [&str; 2], findings: &mut Findings) {
     let place = |key| &node.get(key).unwrap_or(node).place;
     if !schedule::is_zone(&job.timezone) {
-        let hint = "write a name such as `Europe/Berlin` or `UTC`".to_owned();
-        findings.error_hint(format!("`{}` is no time zone", job.timezone), place(zone), Some(hint));
+        let hint = "write a name such as `Europe/Berlin` or `UTC`";
+        findings.error_hint(format!("`{}` is no time zone", job.timezone), place(zone), hint);
     }
     if let Some(Err(reason)) = job.schedule.as_ref().map(|own| Schedule::parse(own, "UTC")) {
-        let hint = "write minute, hour, day, month and weekday, such as `0 3 * * *`".to_owned();
+        let hint = "write minute, hour, day, month and weekday, such as `0 3 * * *`";
         findings.error_hint(
             format!("`{expression}` is no cron expression: {reason}"),
             place(expression),
-            Some(hint),
+            hint,
         );
     }
 }

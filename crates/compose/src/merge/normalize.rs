@@ -1,7 +1,7 @@
 //! Normalizes the values of an attribute to the same syntax, so that they can be merged.
 
 use crate::source::Place;
-use crate::tree::{Entry, Mapping, Node, Value, float_text};
+use crate::tree::{Entry, Node, Value, float_text};
 
 /// Appends a list of strings to another. `once` skips items that the first list already contains.
 pub fn append(base: &mut Node, over: Node, once: bool) {
@@ -77,21 +77,6 @@ fn printed(node: &Node) -> String {
     }
 }
 
-/// Converts a list of names to a mapping; `value` creates the value of each name.
-pub fn names(node: &mut Node, value: impl Fn(&Place) -> Node) {
-    let Value::List(list) = &node.value else { return };
-    let mut mapping = Mapping::default();
-    for item in list {
-        let Some(name) = item.as_text() else { continue };
-        let entry = Entry {
-            key: item.place.clone(),
-            value: value(&item.place),
-        };
-        mapping.insert(name.to_owned(), entry);
-    }
-    node.value = Value::map(mapping);
-}
-
 /// Returns the settings of a dependency that is only a name.
 pub fn started(place: &Place) -> Node {
     Node::map(
@@ -101,11 +86,4 @@ pub fn started(place: &Place) -> Node {
             ("required", Node::boolean(true, place)),
         ],
     )
-}
-
-/// Converts the short form of `build`, which is the context.
-pub fn build(node: &mut Node) {
-    if let Some(text) = node.as_text() {
-        node.value = Node::map(&node.place, [("context", Node::text(text, &node.place))]).value;
-    }
 }

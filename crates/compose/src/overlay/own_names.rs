@@ -22,21 +22,13 @@ pub(super) fn of_builds(tree: &mut Node, environment: &str) {
         let is_built = |image: &&mut Node| image.as_text().is_some_and(|name| built.contains(&with_tag(name)));
         user.get_mut("image").filter(is_built).into_iter().for_each(rename);
     };
-    for (_, entry) in tree
-        .get_mut("services")
-        .and_then(Node::as_map_mut)
-        .into_iter()
-        .flatten()
-    {
-        let service = &mut entry.value;
+    for service in tree.values_mut("services") {
         rename_built(service);
-        items(service.get_mut("pre_start")).for_each(rename_built);
-        items(service.get_mut("build").and_then(|build| build.get_mut("tags"))).for_each(rename);
+        service.items_mut("pre_start").for_each(rename_built);
+        if let Some(build) = service.get_mut("build") {
+            build.items_mut("tags").for_each(rename);
+        }
     }
-}
-
-fn items(list: Option<&mut Node>) -> impl Iterator<Item = &mut Node> {
-    list.and_then(Node::as_list_mut).into_iter().flatten()
 }
 
 fn with_tag(image: &str) -> String {
@@ -51,7 +43,7 @@ fn with_tag(image: &str) -> String {
 /// On one network, the name of a service would lead to the replicas of both environments.
 pub(super) fn of_resources(tree: &mut Node, base: &Node, environment: &str) {
     for kind in ["networks", "configs", "secrets"] {
-        for (key, entry) in tree.get_mut(kind).and_then(Node::as_map_mut).into_iter().flatten() {
+        for (key, entry) in tree.entries_mut(kind) {
             if !flag(&entry.value, "external")
                 && let Some(Value::Text(name)) = entry.value.get_mut("name").map(|own| &mut own.value)
                 && at(base, &[kind, key, "name"]).and_then(Node::as_text) == Some(name)

@@ -14,8 +14,10 @@ pub fn parse(text: &str) -> Option<String> {
     reader.literal('-')?;
     let month = reader.number(1, 12)?;
     reader.literal('-')?;
-    let day = reader.number(1, days(year, month)?)?;
+    let day = reader.number(1, 31)?;
     let date = format!("{year:04}-{month:02}-{day:02}");
+    // The month must have this day.
+    date.parse::<jiff::civil::Date>().ok()?;
     let Some(separator) = reader.rest.chars().next() else {
         return Some(format!("{date}T00:00:00Z"));
     };
@@ -38,16 +40,6 @@ pub fn parse(text: &str) -> Option<String> {
         .rest
         .is_empty()
         .then(|| format!("{date}T{hour:02}:{minute:02}:{second:02}{fraction}{zone}"))
-}
-
-fn days(year: u32, month: u32) -> Option<u32> {
-    let leap = year.is_multiple_of(4) && (!year.is_multiple_of(100) || year.is_multiple_of(400));
-    match month {
-        1 | 3 | 5 | 7 | 8 | 10 | 12 => Some(31),
-        4 | 6 | 9 | 11 => Some(30),
-        2 => Some(if leap { 29 } else { 28 }),
-        _ => None,
-    }
 }
 
 struct TimestampParser<'t> {

@@ -64,24 +64,15 @@ fn number(number: &serde_json::Number) -> String {
 }
 
 fn quoted(text: &str, output: &mut String) {
-    output.push('"');
-    for character in text.chars() {
+    for character in Value::from(text).to_string().chars() {
         match character {
-            '"' => output.push_str("\\\""),
-            '\\' => output.push_str("\\\\"),
-            '\n' => output.push_str("\\n"),
-            '\r' => output.push_str("\\r"),
-            '\t' => output.push_str("\\t"),
-            '\u{8}' => output.push_str("\\b"),
-            '\u{c}' => output.push_str("\\f"),
-            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' | '\0'..='\u{1f}' => {
+            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' => {
                 // Writing to a string cannot fail.
                 let _ = write!(output, "\\u{:04x}", u32::from(character));
             }
             other => output.push(other),
         }
     }
-    output.push('"');
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ impl Checker<'_> {
             };
             let message = format!("{name} must be {}, not {found}", syntax.words());
             let hint = advice::mismatch(node, syntax, name, &self.above);
-            self.findings.error_hint(message, &node.place, hint);
+            self.findings.error_optional_hint(message, &node.place, hint);
             node.value = Value::Invalid;
             return;
         }
@@ -80,7 +80,7 @@ impl Checker<'_> {
             (ScalarRule::Choice(words), Value::Text(text)) if !words.contains(&text.as_str()) => {
                 let message = format!("{name} cannot be `{text}`");
                 let hint = nearest::hint(text, words.iter().copied());
-                self.findings.error_hint(message, &node.place, hint);
+                self.findings.error_optional_hint(message, &node.place, hint);
             }
             (ScalarRule::Pattern(fits, words), Value::Text(text)) if !fits(text) => {
                 let message = if text.is_empty() {
@@ -135,7 +135,7 @@ impl Checker<'_> {
                 if !passes {
                     let hint = advice::unknown(name, entry, object, own_name, &self.above);
                     let message = format!("unknown key `{name}`");
-                    self.findings.error_hint(message, &entry.key, hint);
+                    self.findings.error_optional_hint(message, &entry.key, hint);
                     entry.value.value = Value::Invalid;
                 } else if let Some(found) = misspelled::warning(name, entry, object) {
                     self.findings.push(found);

@@ -19,7 +19,7 @@ pub fn translate(project: &mut Project, tree: &Node, findings: &mut Findings) {
         if !cinder::is_name(&volume.name) {
             let hint = "use letters, digits, `_`, `.` and `-`; `driver_opts.id` selects a volume with any name";
             let message = format!("`{}` cannot be the name of a Cinder volume", volume.name);
-            findings.error_hint(message, &node.place, Some(hint.to_owned()));
+            findings.error_hint(message, &node.place, hint);
         }
         volume.cinder = Some(options(node, findings));
         volume.driver = Some("local".to_owned());
@@ -50,11 +50,7 @@ fn options(volume: &Node, findings: &mut Findings) -> CinderVolume {
             "id" => read.id = Some(text).filter(|text| !text.is_empty()),
             _ => {
                 let hint = "use `size`, `type` or `id`; for a plugin of that name, write `driver: cinder:latest`";
-                findings.error_hint(
-                    format!("a Cinder volume has no option `{key}`"),
-                    &entry.key,
-                    Some(hint.to_owned()),
-                );
+                findings.error_hint(format!("a Cinder volume has no option `{key}`"), &entry.key, hint);
             }
         }
     }

@@ -42,7 +42,7 @@ pub fn read(tree: &Node, variables: &BTreeMap<String, String>, findings: &mut Fi
     let has_secret = |own: &&Node| text(own, "secret").is_some();
     if let Some(own) = metrics(tree).filter(|own| !has_secret(own)) {
         let hint = "write `metrics: {secret: NAME}`, and define that secret under the top-level `secrets:`";
-        findings.error_hint("the metrics need a token", &own.place, Some(hint.to_owned()));
+        findings.error_hint("the metrics need a token", &own.place, hint);
     }
     let mut zones = zones::read(tree, findings);
     let mut source = |node: &Node| match (text(node, "url"), text(node, "secret")) {
@@ -53,12 +53,11 @@ pub fn read(tree: &Node, variables: &BTreeMap<String, String>, findings: &mut Fi
                 .and_then(|all| all.get(&key))
                 .map(|own| secret(own, variables).source);
             found.filter(|own| *own != FileSource::External).or_else(|| {
-                let hint =
-                    "define it under the top-level `secrets:`, with `file`, `environment` or `x-command`".to_owned();
+                let hint = "define it under the top-level `secrets:`, with `file`, `environment` or `x-command`";
                 findings.error_hint(
                     "this secret is not defined, or external",
                     &node.get("secret")?.place,
-                    Some(hint),
+                    hint,
                 );
                 None
             })

@@ -46,7 +46,7 @@ pub fn read(service: &Node, findings: &mut Findings) -> Option<PullPolicy> {
             Some(every) => interval(every, node, findings),
             None => {
                 let message = format!("`pull_policy` cannot be `{text}`");
-                findings.error_hint(message, &node.place, nearest::hint(text, WORDS));
+                findings.error_optional_hint(message, &node.place, nearest::hint(text, WORDS));
                 None
             }
         },
@@ -58,7 +58,7 @@ fn interval(text: &str, node: &Node, findings: &mut Findings) -> Option<PullPoli
     if interval.is_none() {
         let hint = "use numbers with the units `w`, `d`, `h`, `m` and `s`, such as `1d12h`";
         let message = format!("`{text}` is not an interval between pulls");
-        findings.error_hint(message, &node.place, Some(hint.to_owned()));
+        findings.error_hint(message, &node.place, hint);
     }
     interval.map(PullPolicy::Refresh)
 }

@@ -21,8 +21,7 @@ pub fn text(node: &Node, key: &str) -> Option<String> {
 }
 
 pub fn texts(node: &Node, key: &str) -> Vec<String> {
-    let list = node.get(key).and_then(Node::as_list).unwrap_or_default();
-    list.iter().filter_map(Node::scalar_text).collect()
+    list(node, key).iter().filter_map(Node::scalar_text).collect()
 }
 
 /// Returns a list, or `None` if it is missing. An empty list has a different meaning.
@@ -96,10 +95,7 @@ pub fn float(node: &Node, key: &str) -> Option<f64> {
 
 /// Returns a mapping of strings. A missing value becomes the empty string.
 pub fn text_map(node: &Node, key: &str) -> IndexMap<String, String> {
-    let mapping = node.get(key).and_then(Node::as_map);
-    mapping
-        .into_iter()
-        .flatten()
+    entries(node, key)
         .filter(|(_, entry)| !entry.value.is_invalid())
         .map(|(key, entry)| (key.clone(), entry.value.scalar_text().unwrap_or_default()))
         .collect()
@@ -107,10 +103,7 @@ pub fn text_map(node: &Node, key: &str) -> IndexMap<String, String> {
 
 /// Returns a mapping of strings that can have missing values.
 pub fn optional_text_map(node: &Node, key: &str) -> IndexMap<String, Option<String>> {
-    let mapping = node.get(key).and_then(Node::as_map);
-    mapping
-        .into_iter()
-        .flatten()
+    entries(node, key)
         .map(|(key, entry)| (key.clone(), entry.value.scalar_text()))
         .collect()
 }

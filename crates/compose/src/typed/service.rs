@@ -221,7 +221,7 @@ fn restart(service: &Node, findings: &mut Findings) -> Option<Restart> {
         _ => {}
     }
     let known = ["no", "always", "unless-stopped", "on-failure", "on-failure:3"];
-    findings.error_hint(
+    findings.error_optional_hint(
         format!("`restart` cannot be `{text}`"),
         &node.place,
         nearest::hint(text, known),
@@ -305,7 +305,7 @@ fn healthcheck(service: &Node, findings: &mut Findings) -> Option<Healthcheck> {
                     .and_then(Node::as_list)
                     .and_then(<[Node]>::first)
                     .map_or(place, |item| &item.place),
-                Some("use a string to run the command in a shell".to_owned()),
+                "use a string to run the command in a shell",
             );
         } else if first == "CMD-SHELL" && test.len() < 2 {
             findings.error("`CMD-SHELL` needs a command", place);

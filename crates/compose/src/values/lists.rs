@@ -2,6 +2,7 @@
 
 use super::ValueConverter;
 use super::texts::go_text;
+use crate::canonical::to_list;
 use crate::tree::{Node, Value};
 
 impl ValueConverter<'_> {
@@ -21,10 +22,7 @@ impl ValueConverter<'_> {
 
     /// Converts a list of strings. A single string becomes a list.
     pub fn text_list(&mut self, node: &mut Node, name: &str) {
-        if let Value::Text(_) = node.value {
-            let item = Node::new(node.value.clone(), node.place.clone());
-            node.value = Value::List(vec![item]);
-        }
+        to_list(node);
         self.texts(node, name);
     }
 

@@ -8,6 +8,7 @@ use hoist_compose::print::as_portable_yaml;
 use hoist_compose::source::Place;
 use hoist_compose::tree::{Entry, Mapping, Node, Value};
 
+use super::nested::mapping_of;
 use super::template::{HeatTemplate, Resource};
 use super::types;
 
@@ -65,7 +66,7 @@ pub(crate) fn rename(template: &mut HeatTemplate, conversion: &mut Conversion) {
             "AWS::EC2::Instance" => {
                 properties(resource, name, SERVER, conversion);
                 if let Some(node) = resource.properties.as_mut().and_then(|node| node.get_mut("networks")) {
-                    *node = mapping("subnet", node.clone());
+                    *node = mapping_of("subnet", node.clone());
                 }
                 types::SERVER.clone_into(&mut resource.kind);
             }
@@ -104,7 +105,7 @@ pub(crate) fn rename(template: &mut HeatTemplate, conversion: &mut Conversion) {
                         value: Value::Text(types::SERVER.to_owned()),
                         ..node.clone()
                     };
-                    *node = mapping("type", kind);
+                    *node = mapping_of("type", kind);
                     if let Some(definition) = node.as_map_mut() {
                         let entry = Entry {
                             key: place,
@@ -162,18 +163,4 @@ fn report(others: &Mapping, name: &str, conversion: &mut Conversion) {
 fn referred(node: &Node) -> Option<String> {
     let name = node.get("Ref").or_else(|| node.get("get_resource")).unwrap_or(node);
     name.as_text().map(str::to_owned)
-}
-
-/// Returns a mapping with one entry.
-fn mapping(key: &str, value: Node) -> Node {
-    let place = value.place.clone();
-    let entry = Entry {
-        key: place.clone(),
-        value,
-    };
-    Node {
-        value: Value::Map(Box::new(Mapping::from_iter([(key.to_owned(), entry)]))),
-        place,
-        tag: None,
-    }
 }

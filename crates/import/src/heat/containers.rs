@@ -75,12 +75,9 @@ fn endpoint(translator: &mut Translator<'_>, properties: &mut Properties, servic
         None => match found.literal().as_deref().and_then(host_of) {
             Some(host) => existing_host(translator, &host),
             None => {
-                let shown = translator.shown(&found);
                 let why = "it does not refer to a server of the template; set `deploy.placement.constraints` to \
                            choose the hosts";
-                translator
-                    .conversion
-                    .not_converted_value(here, "docker_endpoint", Some(&shown), why, &found.place);
+                translator.not_converted(here, "docker_endpoint", &found, why);
                 return None;
             }
         },
@@ -182,20 +179,11 @@ fn service(
     mounts::devices(translator, &mut properties, &name, &here);
     linked(translator, &mut properties, called, &name, &here, links);
     depends(translator, &unit.resource, &name, links);
-    let own_name = match is_many {
-        true => {
-            if let Some(found) = properties.take("name") {
-                let shown = translator.shown(&found);
-                let why = "replicas cannot share a container name; Hoist names them after their service";
-                translator
-                    .conversion
-                    .not_converted_value(here.clone(), "name", Some(&shown), why, &found.place);
-            }
-            None
-        }
-        false => properties.take("name"),
-    };
-    if let Some(own_name) = own_name.as_ref().and_then(|found| translator.text(found, &here)) {
+    if is_many && let Some(found) = properties.take("name") {
+        let why = "replicas cannot share a container name; Hoist names them after their service";
+        translator.not_converted(here.clone(), "name", &found, why);
+    }
+    if let Some(own_name) = properties.take("name").and_then(|found| translator.text(&found, &here)) {
         if own_name != name && !own_name.contains('$') {
             links.alias(&name, &own_name);
         }
@@ -333,12 +321,9 @@ fn all_ports(
             }
         }
     }
-    let service = translator.conversion.service(name);
-    if let (Ports::Short(short), false) = (&mut service.ports, more.is_empty()) {
-        short.extend(more);
-    } else if !more.is_empty() {
+    if !more.is_empty() {
         let short = bindings.iter().map(Binding::short).chain(more).collect();
-        service.ports = Ports::Short(short);
+        translator.conversion.service(name).ports = Ports::Short(short);
     }
 }
 

@@ -22,7 +22,8 @@ use super::hidden::without_secrets;
 use super::parameters::{ParameterType, variable_name};
 use super::template::{Dialect, HeatTemplate, Resource};
 use super::types;
-use scope::{NestedScope, Outputs, call, insert_outputs, text, with};
+pub(super) use scope::mapping_of;
+use scope::{NestedScope, Outputs, insert_outputs, text, with};
 
 /// Maximum depth of templates in templates, and of types that refer to other types.
 const DEPTH: usize = 10;
@@ -246,7 +247,7 @@ fn adopt(
                     template.parameters.values().any(|other| other.variable == variable)
                 });
                 template.parameters.insert(new.clone(), parameter);
-                call("get_param", text(new, &resource.place))
+                mapping_of("get_param", text(new, &resource.place))
             }
         };
         scope.parameters.insert(own, value);
@@ -272,7 +273,7 @@ fn adopt(
             match new.rest.iter_mut().find(|(known, ..)| known == key) {
                 Some((_, _, known)) if key == "condition" => {
                     let both = Value::List(vec![node.clone(), known.clone()]);
-                    *known = call("and", with(both, place));
+                    *known = mapping_of("and", with(both, place));
                 }
                 None if is_main || key == "condition" => new.rest.push((key.clone(), place.clone(), node.clone())),
                 _ => {}

@@ -19,22 +19,16 @@ pub(crate) fn of_server(
     group: &str,
 ) {
     let here = at(["x-hosts", group]);
-    let mut group_values = properties
-        .take("security_groups")
-        .map(LocatedValue::items)
-        .unwrap_or_default();
+    let mut group_values = properties.take_items("security_groups");
     let mut attachments = Attachments {
         resources: vec![server.to_owned()],
         ports: Vec::new(),
     };
-    let networks = properties.take("networks").map(LocatedValue::items).unwrap_or_default();
+    let networks = properties.take_items("networks");
     for (number, network) in networks.into_iter().enumerate() {
         let HeatValue::Map(mut map) = network.value else {
-            let shown = translator.shown(&network);
             let why = network.unknown().map_or("it is not a mapping", |unknown| &unknown.why);
-            translator
-                .conversion
-                .not_converted_value(here.clone(), "networks", Some(&shown), why, &network.place);
+            translator.not_converted(here.clone(), "networks", &network, why);
             continue;
         };
         let mut take = |key: &str| map.shift_remove(key).map(|(_, found)| found);
@@ -46,23 +40,15 @@ pub(crate) fn of_server(
                     let mut opened = translator.open(&port);
                     named = opened.either("network", "network_id").or(named);
                     subnet = subnet.or_else(|| subnet_of_port(&mut opened));
-                    group_values.extend(
-                        opened
-                            .take("security_groups")
-                            .map(LocatedValue::items)
-                            .unwrap_or_default(),
-                    );
+                    group_values.extend(opened.take_items("security_groups"));
                     translator.leftover(&here, &port, opened);
                     translator.stands_for.insert(port.clone(), group.to_owned());
                     attachments.resources.push(port);
                 }
                 None => {
                     attachments.ports.extend(port.pieces());
-                    let shown = translator.shown(&port);
                     let why = "Hoist creates the ports of its hosts itself";
-                    translator
-                        .conversion
-                        .not_converted_value(here.clone(), "port", Some(&shown), why, &port.place);
+                    translator.not_converted(here.clone(), "port", &port, why);
                 }
             }
         }
@@ -73,15 +59,8 @@ pub(crate) fn of_server(
             let value = place_of(translator, named, subnet, &here);
             settings.extend(value.map(|value| ("network", value)));
         } else if let Some(second) = named.or(subnet) {
-            let shown = translator.shown(&second);
             let why = "Hoist connects each host to only one network";
-            translator.conversion.not_converted_value(
-                here.clone(),
-                "a second network",
-                Some(&shown),
-                why,
-                &second.place,
-            );
+            translator.not_converted(here.clone(), "a second network", &second, why);
         }
         for (key, (place, found)) in map {
             let shown = translator.shown(&found);
@@ -173,11 +152,8 @@ fn place_of(
         return network_value(translator, &of?, here);
     }
     if in_template(translator, &named) {
-        let shown = translator.shown(&subnet);
         let why = "a network that Hoist creates has only one subnet";
-        translator
-            .conversion
-            .not_converted_value(here.clone(), "subnet", Some(&shown), why, &subnet.place);
+        translator.not_converted(here.clone(), "subnet", &subnet, why);
         return network_value(translator, &named?, here);
     }
     let mut value = Mapping::new();
@@ -284,15 +260,8 @@ fn routers(translator: &mut Translator<'_>, subnets: &[String], here: &OutputPat
         if let (true, Some(router)) = (ours, &router) {
             routers.push(router.clone());
         } else if let Some(subnet) = subnet {
-            let shown = translator.shown(&subnet);
             let why = "Hoist connects a router only to the network that it creates";
-            translator.conversion.not_converted_value(
-                here.clone(),
-                &format!("subnet of {interface}"),
-                Some(&shown),
-                why,
-                &subnet.place,
-            );
+            translator.not_converted(here.clone(), &format!("subnet of {interface}"), &subnet, why);
         }
     }
     routers
@@ -310,15 +279,8 @@ fn gateway(translator: &mut Translator<'_>, router: &LocatedValue, here: &Output
             if key == "network" {
                 external = translator.text(&found, here);
             } else if !(key == "enable_snat" && found.literal().as_deref() == Some("true")) {
-                let shown = translator.shown(&found);
                 let what = format!("external_gateway_info.{key}");
-                translator.conversion.not_converted_value(
-                    here.clone(),
-                    &what,
-                    Some(&shown),
-                    types::CLOUD,
-                    &found.place,
-                );
+                translator.not_converted(here.clone(), &what, &found, types::CLOUD);
             }
         }
     }
@@ -347,11 +309,8 @@ fn floating_address(
 ) {
     let here = at(["x-hosts", group]);
     let Some(name) = floating.resource().map(str::to_owned) else {
-        let shown = translator.shown(floating);
         let why = "Hoist creates the floating IPs of its hosts; set `floating_ip` to the external network";
-        translator
-            .conversion
-            .not_converted_value(here, "floating_ip", Some(&shown), why, &floating.place);
+        translator.not_converted(here, "floating_ip", floating, why);
         return;
     };
     let mut opened = translator.open(&name);

@@ -12,6 +12,7 @@ use hoist_compose::tree::{Node, Value};
 use super::template::{Dialect, truth};
 use super::translator::Translator;
 
+#[derive(Default)]
 pub(crate) struct Parameter {
     /// Name of the variable.
     pub variable: String,
@@ -26,8 +27,9 @@ pub(crate) struct Parameter {
     rest: Vec<(String, Node)>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum ParameterType {
+    #[default]
     Scalar,
     List,
     Json,
@@ -76,13 +78,7 @@ impl Parameter {
     fn read(name: &str, node: &Node, dialect: Dialect, conversion: &mut Conversion) -> Parameter {
         let mut parameter = Parameter {
             variable: variable_name(name),
-            kind: ParameterType::Scalar,
-            default: None,
-            hidden: false,
-            description: None,
-            written_kind: String::new(),
-            label: None,
-            rest: Vec::new(),
+            ..Parameter::default()
         };
         let known = match dialect {
             Dialect::Hot => KEYS,

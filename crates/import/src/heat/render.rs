@@ -13,7 +13,7 @@ use hoist_compose::tree::Node;
 
 use super::functions::{HeatValue, LocatedValue, Piece};
 use super::parameters::required;
-use super::template::truth_of;
+use super::template::{Resource, truth_of};
 use super::translator::{Properties, ResourceRole, Translator};
 use super::types;
 
@@ -39,6 +39,19 @@ impl From<BoolOrVariable> for Yaml {
 }
 
 impl Translator<'_> {
+    /// Reports a value without an equivalent. The comment shows it, and the warning points to it.
+    pub(crate) fn not_converted(&mut self, at: OutputPath, what: &str, found: &LocatedValue, why: &str) {
+        let shown = self.shown(found);
+        self.conversion
+            .not_converted_value(at, what, Some(&shown), why, &found.place);
+    }
+
+    /// Returns the [`outline`](Self::outline) of the properties of a resource.
+    pub(crate) fn outline_properties(&mut self, resource: &Resource) -> Option<String> {
+        let found = self.evaluate(resource.properties.as_ref()?);
+        Some(self.outline(&found))
+    }
+
     /// Returns the text of a scalar. Returns `None` and reports the value if it is not a scalar, or
     /// if it contains a function without an equivalent.
     pub(crate) fn text(&mut self, found: &LocatedValue, at: &OutputPath) -> Option<String> {
@@ -51,10 +64,8 @@ impl Translator<'_> {
         };
         let (None, Some(pieces)) = (&why, found.pieces()) else {
             let what = self.name_of(&found.place);
-            let shown = self.shown(found);
             let why = why.as_deref().unwrap_or_default();
-            self.conversion
-                .not_converted_value(at.clone(), &what, Some(&shown), why, &found.place);
+            self.not_converted(at.clone(), &what, found, why);
             return None;
         };
         let mut output = String::new();
@@ -180,10 +191,7 @@ impl Translator<'_> {
         if types::known(&resource.kind).is_some() {
             return;
         }
-        let shown = resource.properties.as_ref().map(|node| {
-            let found = self.evaluate(node);
-            self.outline(&found)
-        });
+        let shown = self.outline_properties(resource);
         let what = format!("{name} ({})", resource.kind);
         let why = "Hoist does not create it; create it before you run `hoist up`, or use an existing one";
         self.conversion
@@ -289,9 +297,8 @@ impl Translator<'_> {
     /// Returns the entries of a mapping as texts.
     pub(crate) fn pairs(&mut self, found: &LocatedValue, at: &OutputPath) -> BTreeMap<String, String> {
         let HeatValue::Map(map) = &found.value else {
-            let (what, shown) = (self.name_of(&found.place), self.shown(found));
-            self.conversion
-                .not_converted_value(at.clone(), &what, Some(&shown), "it is not a mapping", &found.place);
+            let what = self.name_of(&found.place);
+            self.not_converted(at.clone(), &what, found, "it is not a mapping");
             return BTreeMap::new();
         };
         map.iter()

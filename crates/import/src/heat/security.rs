@@ -41,16 +41,11 @@ pub(crate) fn translate(translator: &mut Translator<'_>) {
     let here = at(["x-openstack"]);
     let mut access = AccessRules::default();
     for name in translator.server_security_groups.clone() {
-        if translator
-            .template
-            .resources
-            .get(&name)
-            .is_none_or(|resource| resource.kind != types::SECURITY_GROUP)
-        {
+        if !translator.is_of_type(&name, types::SECURITY_GROUP) {
             continue;
         }
         let mut opened = translator.open(&name);
-        for found in opened.take("rules").map(LocatedValue::items).unwrap_or_default() {
+        for found in opened.take_items("rules") {
             rule(translator, found, &mut access);
         }
         translator.leftover(&here, &name, opened);
@@ -91,16 +86,13 @@ pub(crate) fn translate(translator: &mut Translator<'_>) {
 
 fn rule(translator: &mut Translator<'_>, found: LocatedValue, access: &mut AccessRules) {
     let here = at(["x-openstack"]);
-    let shown = translator.shown(&found);
     // `if` can yield no rule.
     if matches!(found.value, HeatValue::Null) {
         return;
     }
     let HeatValue::Map(map) = &found.value else {
         let why = found.unknown().map_or("it is not a mapping", |unknown| &unknown.why);
-        return translator
-            .conversion
-            .not_converted_value(here, "security group rule", Some(&shown), why, &found.place);
+        return translator.not_converted(here, "security group rule", &found, why);
     };
     for (key, (place, _)) in map {
         if !KEYS.contains(&key.as_str()) && key != "remote_group" {
@@ -121,11 +113,7 @@ fn rule(translator: &mut Translator<'_>, found: LocatedValue, access: &mut Acces
         .get("protocol")
         .filter(|(_, found)| !matches!(found.value, HeatValue::Null));
     let protocol = protocol.map(|(_, found)| translator.shown(found).to_lowercase());
-    let mut not_converted = |why: &str| {
-        translator
-            .conversion
-            .not_converted_value(here.clone(), "security group rule", Some(&shown), why, &found.place);
-    };
+    let mut not_converted = |why: &str| translator.not_converted(here.clone(), "security group rule", &found, why);
     if literal("direction").as_deref() == Some("egress") {
         return not_converted("Hoist does not restrict outgoing traffic");
     }
@@ -155,6 +143,7 @@ fn rule(translator: &mut Translator<'_>, found: LocatedValue, access: &mut Acces
     let last = last.or(first).unwrap_or(u16::MAX);
     let first = first.unwrap_or(1);
     if map.contains_key("description") {
+        let shown = translator.shown(&found);
         let why = "Hoist does not keep the descriptions of rules";
         translator
             .conversion
@@ -190,9 +179,7 @@ fn rule(translator: &mut Translator<'_>, found: LocatedValue, access: &mut Acces
     }
     if !used {
         let why = "Hoist opens published ports itself, and no service publishes a port of this rule";
-        translator
-            .conversion
-            .not_converted_value(here, "security group rule", Some(&shown), why, &found.place);
+        translator.not_converted(here, "security group rule", &found, why);
     }
 }
 

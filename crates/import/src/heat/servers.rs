@@ -85,9 +85,8 @@ pub(crate) fn translate(translator: &mut Translator<'_>) {
 fn existing(translator: &mut Translator<'_>, resource: &str, group: &str) -> Option<Yaml> {
     let id = translator.existing_id(resource)?;
     let id = translator.shown(&id);
-    if let Some(node) = translator.template.resources[resource].properties.clone() {
-        let found = translator.evaluate(&node);
-        let shown = translator.outline(&found);
+    let template = translator.template;
+    if let Some(shown) = translator.outline_properties(&template.resources[resource]) {
         let why = "Heat does not use the properties of an existing server";
         let what = format!("properties of {resource}");
         translator
@@ -190,12 +189,9 @@ fn waiting(translator: &mut Translator<'_>) -> Option<Yaml> {
                         .map(|text| Yaml::from(format!("{text}s"))),
                 };
                 if longest.is_some() && longest != value {
-                    let shown = translator.shown(&found);
                     let why = "a pool has only one timeout, that of the first wait condition";
                     let what = format!("{timeout} of {name}");
-                    translator
-                        .conversion
-                        .not_converted_value(here.clone(), &what, Some(&shown), why, &found.place);
+                    translator.not_converted(here.clone(), &what, &found, why);
                 }
                 longest = longest.or(value);
             }
@@ -244,15 +240,9 @@ fn server(translator: &mut Translator<'_>, unit: ServerOrContainer, group: &str)
         settings.insert("config_drive", flag.into());
     }
     if let Some(found) = properties.take("metadata") {
-        let pairs = translator.pairs(&found, &here);
-        settings.insert(
-            "metadata",
-            pairs
-                .into_iter()
-                .map(|(k, v)| (Yaml::from(k), Yaml::from(v)))
-                .collect::<Mapping>()
-                .into(),
-        );
+        let pairs = translator.pairs(&found, &here).into_iter();
+        let metadata = pairs.map(|(key, value)| (Yaml::from(key), Yaml::from(value)));
+        settings.insert("metadata", Yaml::Mapping(metadata.collect()));
     }
     for property in ["block_device_mapping_v2", "block_device_mapping"] {
         if let Some(found) = properties.take(property) {
@@ -285,13 +275,7 @@ fn key_pair(
     let Some(found) = properties.take("key_name") else {
         return;
     };
-    let in_template = found.resource().filter(|name| {
-        translator
-            .template
-            .resources
-            .get(*name)
-            .is_some_and(|resource| resource.kind == types::KEY_PAIR)
-    });
+    let in_template = found.resource().filter(|_| translator.names(&found, types::KEY_PAIR));
     match in_template.map(str::to_owned) {
         Some(name) => {
             let properties = translator.open(&name);
@@ -315,12 +299,9 @@ fn server_group(
     };
     for (hint, (_, value)) in hints {
         if hint != "group" {
-            let shown = translator.shown(value);
             let why = "Hoist supports only the scheduler hint `group`";
             let what = format!("scheduler_hints.{hint}");
-            translator
-                .conversion
-                .not_converted_value(here.clone(), &what, Some(&shown), why, &value.place);
+            translator.not_converted(here.clone(), &what, value, why);
             continue;
         }
         let Some(group) = value.resource().map(str::to_owned) else {
@@ -331,7 +312,7 @@ fn server_group(
             continue;
         };
         let mut opened = translator.open(&group);
-        let policy = opened.take("policies").map(LocatedValue::items).unwrap_or_default();
+        let policy = opened.take_items("policies");
         let policy = policy.first().and_then(|policy| translator.text(policy, here));
         settings.insert(
             "server_group",
@@ -362,22 +343,12 @@ fn block_devices(
         if boots && !settings.contains_key("boot_volume") {
             boot_volume(translator, &mut map, server, settings, here);
             for (key, (_, value)) in map {
-                let shown = translator.shown(&value);
                 let what = format!("{property}.{key}");
-                translator.conversion.not_converted_value(
-                    here.clone(),
-                    &what,
-                    Some(&shown),
-                    types::CLOUD,
-                    &value.place,
-                );
+                translator.not_converted(here.clone(), &what, &value, types::CLOUD);
             }
         } else {
-            let shown = translator.shown(&device);
             let why = crate::heat::volumes::ATTACHMENT;
-            translator
-                .conversion
-                .not_converted_value(here.clone(), property, Some(&shown), why, &device.place);
+            translator.not_converted(here.clone(), property, &device, why);
         }
     }
 }

@@ -17,6 +17,7 @@ use super::parameters::Parameter;
 use super::types;
 
 /// The sections of a template. Functions in their values are not evaluated yet.
+#[derive(Default)]
 pub(crate) struct HeatTemplate {
     /// Determines the functions that values can use.
     pub dialect: Dialect,
@@ -36,8 +37,9 @@ pub(crate) struct HeatTemplate {
     pub mappings: Option<Node>,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Dialect {
+    #[default]
     Hot,
     /// `AWSTemplateFormatVersion` and `HeatTemplateFormatVersion`.
     Cfn,
@@ -134,15 +136,7 @@ impl HeatTemplate {
         };
         let mut template = HeatTemplate {
             dialect,
-            parameters: IndexMap::new(),
-            resources: IndexMap::new(),
-            outputs: None,
-            conditions: IndexMap::new(),
-            left_out: BTreeSet::new(),
-            registered: IndexMap::new(),
-            defaults: Vec::new(),
-            unread: IndexMap::new(),
-            mappings: None,
+            ..HeatTemplate::default()
         };
         for (name, entry) in document.as_map()? {
             let Some(pair) = SECTIONS.iter().find(|pair| word(pair) == name) else {

@@ -76,6 +76,11 @@ impl Properties {
         self.take_to_show(name)
     }
 
+    /// Takes a property that is a list. A missing one has no items.
+    pub(crate) fn take_items(&mut self, name: &str) -> Vec<LocatedValue> {
+        self.take(name).map(LocatedValue::items).unwrap_or_default()
+    }
+
     /// Takes a property for a comment, even if its value cannot be evaluated.
     pub(crate) fn take_to_show(&mut self, name: &str) -> Option<LocatedValue> {
         let (_, found) = self.values.shift_remove(name)?;
@@ -292,7 +297,11 @@ impl<'a> Translator<'a> {
 
     /// Returns whether a value refers to a resource of this type.
     pub(crate) fn names(&self, found: &LocatedValue, kind: &str) -> bool {
-        let resource = found.resource().and_then(|name| self.template.resources.get(name));
+        found.resource().is_some_and(|name| self.is_of_type(name, kind))
+    }
+
+    pub(crate) fn is_of_type(&self, name: &str, kind: &str) -> bool {
+        let resource = self.template.resources.get(name);
         resource.is_some_and(|resource| resource.kind == kind)
     }
 

@@ -39,12 +39,8 @@ pub(crate) fn of_server(
         settings.insert("user_data", Yaml::from(file));
         return;
     }
-    let configuration = found
-        .resource()
-        .map(str::to_owned)
-        .filter(|name| is_configuration(translator, name));
-    match configuration {
-        Some(name) => configuration_of(translator, &name, here),
+    match configuration_name(translator, &found) {
+        Some(name) => configuration_of(translator, name, here),
         None => show(translator, "user_data", &found, &found.place, here),
     }
 }
@@ -80,13 +76,13 @@ fn file_of(found: &LocatedValue) -> Option<String> {
     })
 }
 
-fn is_configuration(translator: &Translator<'_>, name: &str) -> bool {
+fn configuration_name<'v>(translator: &Translator<'_>, found: &'v LocatedValue) -> Option<&'v str> {
     let kinds = [types::SOFTWARE_CONFIG, types::CLOUD_CONFIG, types::MULTIPART_MIME];
-    translator
-        .template
-        .resources
-        .get(name)
-        .is_some_and(|resource| kinds.contains(&resource.kind.as_str()))
+    let name = found.resource()?;
+    kinds
+        .iter()
+        .any(|kind| translator.is_of_type(name, kind))
+        .then_some(name)
 }
 
 fn configuration_of(translator: &mut Translator<'_>, name: &str, here: &OutputPath) {
@@ -105,27 +101,16 @@ fn configuration_of(translator: &mut Translator<'_>, name: &str, here: &OutputPa
         if let HeatValue::Map(map) = &part.value
             && let Some((_, config)) = map.get("config")
         {
-            match config
-                .resource()
-                .map(str::to_owned)
-                .filter(|inner| inner != name && is_configuration(translator, inner))
-            {
-                Some(inner) => configuration_of(translator, &inner, here),
+            match configuration_name(translator, config).filter(|inner| *inner != name) {
+                Some(inner) => configuration_of(translator, inner, here),
                 None => {
                     let what = format!("user_data (a part of {name})");
                     show(translator, &what, config, &config.place, here);
                 }
             }
             for (key, (_, value)) in map.iter().filter(|(key, _)| *key != "config") {
-                let shown = translator.shown(value);
                 let what = format!("parts.{key} of {name}");
-                translator.conversion.not_converted_value(
-                    here.clone(),
-                    &what,
-                    Some(&shown),
-                    types::USER_DATA,
-                    &value.place,
-                );
+                translator.not_converted(here.clone(), &what, value, types::USER_DATA);
             }
         }
     }

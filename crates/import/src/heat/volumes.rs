@@ -62,10 +62,7 @@ fn attachments(translator: &mut Translator<'_>) {
         translator.open(&name);
         let template = translator.template;
         let resource = &template.resources[&name];
-        let shown = resource.properties.as_ref().map(|node| {
-            let found = translator.evaluate(node);
-            translator.outline(&found)
-        });
+        let shown = translator.outline_properties(resource);
         let what = format!("{name} ({})", resource.kind);
         translator
             .conversion

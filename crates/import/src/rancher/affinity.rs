@@ -13,7 +13,7 @@ use crate::conversion::{Conversion, at};
 use hoist_compose::interpolate;
 use hoist_compose::source::Place;
 
-use super::stack::{ServiceRole, Stack, place_of, warn};
+use super::stack::{ServiceRole, Stack, place_of};
 use super::values;
 
 /// Prefix of the labels with affinity rules.
@@ -111,7 +111,7 @@ pub(crate) fn translate(
                     let why = "no service of the stack has this `container_name`; add it to the service, or select the \
                                service with `container_label`";
                     let text = format!("`{RULE}{rule}` refers to the container `{pair}`: {why}");
-                    warn(conversion, place_of(name), &text, place, None);
+                    conversion.warn(place_of(name), &text, place);
                 }
                 kept.push(pair.to_owned());
             }

@@ -98,9 +98,8 @@ pub(crate) fn translate(stack: &mut Stack, name: &str, links: &mut Links, conver
         }
     }
     if let Some(node) = keys.take("scale") {
-        let shown = values::shown(&node);
         let why = "the ingress runs on every host";
-        conversion.not_converted_value(Vec::new(), &format!("scale of {name}"), Some(&shown), why, &node.place);
+        conversion.not_converted_node(Vec::new(), &format!("scale of {name}"), &node, why);
     }
     if let Some(node) = keys.take("health_check") {
         health::of_balancer(&node, name, conversion);
@@ -175,20 +174,13 @@ fn configured(
             "certs" | "default_cert" => certificate(&entry.value, key == "default_cert", name, common, conversion),
             "stickiness_policy" => sticky(&entry.value, name, common, conversion),
             "config" => {
-                let shown = values::shown(&entry.value);
                 let why = "Hoist generates the HAProxy configuration";
-                conversion.not_converted_value(
-                    Vec::new(),
-                    &format!("lb_config.config of {name}"),
-                    Some(&shown),
-                    why,
-                    &entry.key,
-                );
+                conversion.not_converted_entry(Vec::new(), &format!("lb_config.config of {name}"), entry, why);
             }
             _ => {
                 let what = format!("lb_config.{key} of {name}");
                 let why = values::unknown(key, &CONFIG);
-                conversion.not_converted_value(Vec::new(), &what, Some(&values::shown(&entry.value)), &why, &entry.key);
+                conversion.not_converted_entry(Vec::new(), &what, entry, &why);
             }
         }
     }
@@ -219,7 +211,7 @@ fn sticky(node: &Node, name: &str, common: &mut RouteSpec, conversion: &mut Conv
     for (key, entry) in node.as_map().into_iter().flatten() {
         let why = "Hoist chooses the cookie; `x-ingress` has only the option `sticky`";
         let what = format!("stickiness_policy.{key} of {name}");
-        conversion.not_converted_value(Vec::new(), &what, Some(&values::shown(&entry.value)), why, &entry.key);
+        conversion.not_converted_entry(Vec::new(), &what, entry, why);
     }
 }
 
@@ -230,13 +222,13 @@ fn rule(node: &Node, name: &str, conversion: &mut Conversion) -> Option<PortRule
             "priority" | "backend_name" => {
                 let why = "the ingress prefers the longest host and path, and Hoist names the backends";
                 let what = format!("{key} of a port rule of {name}");
-                conversion.not_converted_value(Vec::new(), &what, Some(&values::shown(&entry.value)), why, &entry.key);
+                conversion.not_converted_entry(Vec::new(), &what, entry, why);
             }
             "protocol" => warn_if_variable(conversion, Vec::new(), key, &entry.value, "`http`"),
             _ if !RULE.contains(&key.as_str()) => {
                 let what = format!("{key} of a port rule of {name}");
                 let why = values::unknown(key, &RULE);
-                conversion.not_converted_value(Vec::new(), &what, Some(&values::shown(&entry.value)), &why, &entry.key);
+                conversion.not_converted_entry(Vec::new(), &what, entry, &why);
             }
             _ => {}
         }
@@ -273,9 +265,8 @@ fn exposed(keys: &mut ServiceKeys, rules: &mut [PortRule], name: &str, conversio
         let Some(node) = keys.take(key).filter(|_| key != "expose") else {
             continue;
         };
-        let shown = values::shown(&node);
         let why = "a balancer with this image uses only its port rules";
-        conversion.not_converted_value(Vec::new(), &format!("{key} of {name}"), Some(&shown), why, &node.place);
+        conversion.not_converted_node(Vec::new(), &format!("{key} of {name}"), &node, why);
     }
     let ports = node.as_ref().map(values::items).unwrap_or_default();
     let ports: Vec<_> = ports.iter().map(|(text, item)| (text, port(text), item)).collect();

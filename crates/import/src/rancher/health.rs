@@ -32,8 +32,7 @@ pub(crate) fn translate(keys: &mut ServiceKeys, name: &str, conversion: &mut Con
     let Some(node) = keys.take("health_check") else { return };
     let part = |key: &str| node.get(key).and_then(values::text).filter(|text| !text.is_empty());
     let Some(port) = part("port") else {
-        let (shown, why) = (values::shown(&node), "it has no `port`");
-        return conversion.not_converted_value(place_of(name), "health_check", Some(&shown), why, &node.place);
+        return conversion.not_converted_node(place_of(name), "health_check", &node, "it has no `port`");
     };
     let (test, tools) = match part("request_line") {
         Some(line) => (http(&line, &port), "wget or curl"),
@@ -96,7 +95,7 @@ pub(crate) fn translate(keys: &mut ServiceKeys, name: &str, conversion: &mut Con
             }
         };
         let what = format!("health_check.{key}");
-        conversion.not_converted_value(here.clone(), &what, Some(&values::shown(&entry.value)), why, &entry.key);
+        conversion.not_converted_entry(here.clone(), &what, entry, why);
     }
     conversion.service(name).healthcheck = Some(check);
 }
@@ -142,13 +141,11 @@ fn quoted(text: &str) -> String {
 
 /// Reports the health check of a balancer. It checked the balancer itself, not its services.
 pub(crate) fn of_balancer(node: &Node, name: &str, conversion: &mut Conversion) {
-    let shown = values::shown(node);
-    conversion.not_converted_value(
+    conversion.not_converted_node(
         Vec::new(),
         &format!("health_check of {name}"),
-        Some(&shown),
+        node,
         "Hoist monitors its ingress itself",
-        &node.place,
     );
 }
 

@@ -7,14 +7,14 @@
 use docker_compose_types::{MapOrEmpty, Volumes};
 use serde_yaml::{Mapping, Value as Yaml};
 
-use crate::conversion::{Conversion, at};
+use crate::conversion::{Conversion, at, empty_volume, named_volume};
 use hoist_compose::interpolate;
 use hoist_compose::source::Place;
 use hoist_compose::tree::Node;
 
 use super::affinity::varies;
-use super::resources::{check_driver, empty_volume};
-use super::stack::{ServiceKeys, Stack, place_of, warn};
+use super::resources::check_driver;
+use super::stack::{ServiceKeys, Stack, place_of};
 use super::values;
 
 /// Returns the source of a mount, and the text after its colon.
@@ -130,48 +130,40 @@ fn one(conversion: &mut Conversion, stack: &mut Stack, name: &str, mount: &str, 
         MountSource::Folder => Yaml::from(mount),
         MountSource::Relative => {
             let why = format!("`{text}` is not a volume name: the output uses the directory `./{text}`");
-            warn(conversion, here, &why, place, None);
+            conversion.warn(here, &why, place);
             Yaml::from(format!("./{mount}"))
         }
         MountSource::Empty => {
             let why = format!("the mount `{mount}` has no source: it becomes an anonymous volume");
-            warn(conversion, here, &why, place, None);
+            conversion.warn(here, &why, place);
             Yaml::from(parts(rest).0)
         }
         MountSource::Unknown => {
             let why = format!("`{text}` can be a directory or a volume name: the output uses it as a directory");
-            let hint = "set the variable in a file for `--answers`";
-            warn(conversion, here, &why, place, Some(hint));
+            conversion.warn_of_variable(here, &why, place);
             folder(text, rest).map_or_else(|| Yaml::from(mount), Yaml::Mapping)
         }
         MountSource::Named => {
             let key = stack.key("volumes", text);
             if text.contains('$') {
-                let volume = named(text);
+                let volume = named_volume(text);
                 conversion.compose.volumes.0.entry(key.clone()).or_insert(volume);
                 if plain(text).is_empty() && varies(text) && !text.contains(":-") {
                     let why =
                         format!("`{text}` can be a directory or a volume name: the output uses it as a volume name");
-                    let hint = "set the variable in a file for `--answers`";
-                    warn(conversion, here, &why, place, Some(hint));
+                    conversion.warn_of_variable(here, &why, place);
                 }
             } else if stack.declares_volume(text) {
                 conversion.compose.volumes.0.entry(key.clone()).or_default();
             } else {
                 // Rancher passes an undeclared name to the engine, so the volume's name has no
                 // prefix.
-                conversion.compose.volumes.0.entry(key.clone()).or_insert(named(text));
+                let volume = named_volume(text);
+                conversion.compose.volumes.0.entry(key.clone()).or_insert(volume);
             }
             Yaml::from(format!("{key}:{rest}"))
         }
     }
-}
-
-/// Returns a volume with this name on the host.
-fn named(name: &str) -> MapOrEmpty<docker_compose_types::ComposeVolume> {
-    let mut volume = empty_volume();
-    volume.name = Some(name.to_owned());
-    MapOrEmpty::Map(volume)
 }
 
 /// Returns a bind mount in the long syntax, which accepts any text as a path. Returns `None` if an

@@ -42,7 +42,7 @@ pub(crate) fn questions(document: &Node, conversion: &mut Conversion) -> Vec<Que
     let Some(list) = node.as_list() else {
         if !node.is_null() {
             let why = format!("it must be a list, not {}", node.kind());
-            conversion.not_converted_value(Vec::new(), "questions", Some(&values::shown(node)), &why, &node.place);
+            conversion.not_converted_node(Vec::new(), "questions", node, &why);
         }
         return Vec::new();
     };
@@ -53,7 +53,7 @@ fn question(node: &Node, conversion: &mut Conversion) -> Option<Question> {
     let part = |key: &str| node.get(key).and_then(as_written);
     let Some(variable) = part("variable").filter(|name| !name.is_empty()) else {
         let why = "it has no `variable`";
-        conversion.not_converted_value(Vec::new(), "a question", Some(&values::shown(node)), why, &node.place);
+        conversion.not_converted_node(Vec::new(), "a question", node, why);
         return None;
     };
     let mut question = Question {

@@ -1,12 +1,10 @@
 //! Translates the top-level sections `volumes` and `secrets`.
 
-use docker_compose_types::{
-    ComposeSecret, ComposeSecrets, ComposeVolume, ExternalVolume, Labels, MapOrEmpty, SingleValue,
-};
+use docker_compose_types::{ComposeSecret, ComposeSecrets, ExternalVolume, Labels, MapOrEmpty, SingleValue};
 use indexmap::IndexMap;
 use serde_yaml::Value as Yaml;
 
-use crate::conversion::{Conversion, OutputPath, at};
+use crate::conversion::{Conversion, OutputPath, at, empty_volume};
 use hoist_compose::source::Place;
 use hoist_compose::tree::{Entry, Node};
 
@@ -36,17 +34,6 @@ pub(crate) fn check_driver(driver: &str, place: &Place, at: OutputPath, conversi
     if ["rancher-", "convoy-"].iter().any(|prefix| driver.contains(prefix)) {
         let text = format!("the volume driver `{driver}` requires Rancher: use `local`, or a plugin of your hosts");
         conversion.warn(at, &text, place);
-    }
-}
-
-/// Returns a volume without settings.
-pub(crate) fn empty_volume() -> ComposeVolume {
-    ComposeVolume {
-        driver: None,
-        driver_opts: IndexMap::new(),
-        external: None,
-        labels: Labels::default(),
-        name: None,
     }
 }
 
@@ -80,7 +67,9 @@ fn volume(name: &str, called: Option<String>, entry: &Entry, conversion: &mut Co
     let exists = entry.value.get("external").is_some_and(|node| external(node).0);
     for (key, entry) in entry.value.as_map().into_iter().flatten() {
         match key.as_str() {
-            "driver" | "driver_opts" | "labels" if exists => report_external_setting(conversion, name, key, entry),
+            "driver" | "driver_opts" | "labels" if exists => {
+                conversion.not_converted_entry(at(["volumes", name]), key, entry, "an external volume already exists");
+            }
             "driver" => {
                 volume.driver = values::text(&entry.value);
                 check_driver(
@@ -147,20 +136,8 @@ fn secret(name: &str, called: Option<String>, entry: &Entry, conversion: &mut Co
     }
 }
 
-fn report_external_setting(conversion: &mut Conversion, name: &str, key: &str, entry: &Entry) {
-    let shown = values::shown(&entry.value);
-    conversion.not_converted_value(
-        at(["volumes", name]),
-        key,
-        Some(&shown),
-        "an external volume already exists",
-        &entry.key,
-    );
-}
-
 fn unknown(conversion: &mut Conversion, owner: &str, key: &str, entry: &Entry, known: &[&str]) {
     let what = format!("{key} of {owner}");
-    let shown = values::shown(&entry.value);
     let why = values::unknown(key, known);
-    conversion.not_converted_value(Vec::new(), &what, Some(&shown), &why, &entry.key);
+    conversion.not_converted_entry(Vec::new(), &what, entry, &why);
 }

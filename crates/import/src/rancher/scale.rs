@@ -23,24 +23,16 @@ pub(crate) fn translate(keys: &mut ServiceKeys, name: &str, conversion: &mut Con
     if let Some(node) = keys.take("milli_cpu_reservation") {
         let Some(milli) = values::text(&node).and_then(|text| text.parse::<f64>().ok()) else {
             let why = "it is not a number; set `deploy.resources.reservations.cpus` to the number of processors";
-            let shown = values::shown(&node);
-            conversion.not_converted_value(place_of(name), "milli_cpu_reservation", Some(&shown), why, &node.place);
+            conversion.not_converted_node(place_of(name), "milli_cpu_reservation", &node, why);
             return;
         };
-        let cpus = Some((milli / 1000.0).to_string());
-        let resources = conversion
-            .service(name)
-            .deploy
-            .get_or_insert_default()
-            .resources
-            .get_or_insert_default();
-        resources.reservations.get_or_insert_default().cpus = cpus;
+        let service = conversion.service(name);
+        let resources = service.deploy.get_or_insert_default().resources.get_or_insert_default();
+        let reservations = resources.reservations.get_or_insert_default();
+        reservations.cpus = Some((milli / 1000.0).to_string());
         // `mem_reservation` must not differ from the reservations in `deploy`, so the value moves
         // there.
-        let memory = conversion.service(name).mem_reservation.take();
-        let deploy = conversion.service(name).deploy.get_or_insert_default();
-        let resources = deploy.resources.get_or_insert_default();
-        resources.reservations.get_or_insert_default().memory = memory;
+        reservations.memory = service.mem_reservation.take();
     }
 }
 
@@ -72,13 +64,11 @@ fn replicas(keys: &mut ServiceKeys, name: &str, conversion: &mut Conversion) {
         .as_ref()
         .is_some_and(|deploy| deploy.mode.as_deref() == Some("global"));
     if let Some(policy) = &policy {
-        let shown = values::shown(policy);
-        conversion.not_converted_value(
+        conversion.not_converted_node(
             place_of(name),
             "scale_policy",
-            Some(&shown),
+            policy,
             "Hoist does not scale automatically; use `hoist scale`",
-            &policy.place,
         );
     }
     if stopped
@@ -100,9 +90,8 @@ fn replicas(keys: &mut ServiceKeys, name: &str, conversion: &mut Conversion) {
         );
     } else if let Some(scale) = scale {
         if global {
-            let shown = values::shown(&scale);
             let why = "a global service runs once on each host";
-            return conversion.not_converted_value(place_of(name), "scale", Some(&shown), why, &scale.place);
+            return conversion.not_converted_node(place_of(name), "scale", &scale, why);
         }
         match values::number(&scale) {
             Yaml::Number(number) => {
@@ -152,10 +141,9 @@ fn upgrade(node: &Node, name: &str, conversion: &mut Conversion) {
                 untyped.push((path("order"), Yaml::from(order)));
             }
             _ => {
-                let shown = values::shown(&entry.value);
                 let what = format!("upgrade_strategy.{key}");
                 let why = "it is the state of an upgrade, which Hoist stores in the cluster";
-                conversion.not_converted_value(place_of(name), &what, Some(&shown), why, &entry.key);
+                conversion.not_converted_entry(place_of(name), &what, entry, why);
             }
         }
     }

@@ -233,9 +233,9 @@ fn ulimits(conversion: &mut Conversion, name: &str, node: &Node) -> bool {
                 limits.insert(key.clone(), value);
             }
             None => {
-                let (what, shown) = (format!("ulimits.{key}"), values::shown(&entry.value));
+                let what = format!("ulimits.{key}");
                 let why = "it must be a number, or have `soft` and `hard`";
-                conversion.not_converted_value(place_of(name), &what, Some(&shown), why, &entry.key);
+                conversion.not_converted_entry(place_of(name), &what, entry, why);
             }
         }
     }
@@ -295,13 +295,7 @@ fn build(keys: &mut ServiceKeys, name: &str, conversion: &mut Conversion) {
     for (key, entry) in node.as_map().into_iter().flatten() {
         if !["context", "dockerfile", "args"].contains(&key.as_str()) {
             let what = format!("build.{key}");
-            conversion.not_converted_value(
-                place_of(name),
-                &what,
-                Some(&values::shown(&entry.value)),
-                "it has no equivalent in Compose",
-                &entry.key,
-            );
+            conversion.not_converted_entry(place_of(name), &what, entry, "it has no equivalent in Compose");
         }
     }
     conversion.service(name).build_ = Some(step);
@@ -313,9 +307,8 @@ fn logging(keys: &mut ServiceKeys, name: &str, conversion: &mut Conversion) {
     for (key, entry) in whole.as_ref().and_then(Node::as_map).into_iter().flatten() {
         if !["driver", "options"].contains(&key.as_str()) {
             let why = values::unknown(key, &["driver", "options"]);
-            let shown = values::shown(&entry.value);
             let what = format!("logging.{key}");
-            conversion.not_converted_value(place_of(name), &what, Some(&shown), &why, &entry.key);
+            conversion.not_converted_entry(place_of(name), &what, entry, &why);
         }
     }
     let part = |key: &str| whole.as_ref().and_then(|node| node.get(key)).cloned();

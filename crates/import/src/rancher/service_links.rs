@@ -279,10 +279,9 @@ pub(crate) fn external(stack: &mut Stack, name: &str, conversion: &mut Conversio
     }
     stack.behind.insert(name.to_owned(), behind);
     if let Some(node) = keys.take("health_check") {
-        let shown = values::shown(&node);
         let why = "Hoist does not check external services";
         let what = format!("health_check of {name}");
-        conversion.not_converted_value(Vec::new(), &what, Some(&shown), why, &node.place);
+        conversion.not_converted_node(Vec::new(), &what, &node, why);
     }
     keys.take("scale");
     // `external_ips` makes any service external. Its image is reported unless it is Rancher's image

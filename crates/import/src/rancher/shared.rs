@@ -133,8 +133,7 @@ pub(crate) fn extends(conversion: &mut Conversion, stack: &Stack, name: &str, no
     };
     let service = extends.get("service").filter(|_| !extends.contains_key("file"));
     if let Some(NamespaceOwner::Gone(why)) = service.and_then(|service| owner(stack, &format!("service:{service}"))) {
-        let shown = values::shown(node);
-        return conversion.not_converted_value(place_of(name), "extends", Some(&shown), &why, &node.place);
+        return conversion.not_converted_node(place_of(name), "extends", node, &why);
     }
     conversion.service(name).extends = extends;
 }

@@ -10,7 +10,7 @@ use indexmap::IndexMap;
 use crate::conversion::{Conversion, OutputPath, at};
 use crate::did_you_mean;
 use hoist_compose::interpolate;
-use hoist_compose::source::{Diagnostic, Place};
+use hoist_compose::source::Place;
 use hoist_compose::tree::{Mapping, Node};
 
 use super::answers::Answers;
@@ -24,6 +24,7 @@ pub(crate) use files::{is_rancher_compose, is_service, services_of};
 const EXTENSION: &str = "it extends a service that is not in the output";
 const SIDEKICK: &str = "it is a sidekick of a service that is not in the output";
 
+#[derive(Default)]
 pub(crate) struct Stack {
     pub services: IndexMap<String, ServiceKeys>,
     roles: IndexMap<String, ServiceRole>,
@@ -107,9 +108,9 @@ impl ServiceKeys {
         mapping.retain(|name, entry| {
             let is_scalar = entry.value.is_null() || entry.value.scalar_text().is_some();
             if !is_scalar {
-                let (what, shown) = (format!("{key}.{name}"), values::shown(&entry.value));
+                let what = format!("{key}.{name}");
                 let why = "its value must be a text; put it in quotes";
-                conversion.not_converted_value(place_of(service), &what, Some(&shown), why, &entry.key);
+                conversion.not_converted_entry(place_of(service), &what, entry, why);
             }
             is_scalar
         });
@@ -153,21 +154,7 @@ impl Stack {
         for document in &mut documents {
             answers.fill(document);
         }
-        let mut stack = Stack {
-            services: IndexMap::new(),
-            roles: IndexMap::new(),
-            labels: IndexMap::new(),
-            specs: IndexMap::new(),
-            selectable: IndexMap::new(),
-            inherited: IndexMap::new(),
-            behind: IndexMap::new(),
-            resources: IndexMap::new(),
-            wanted: BTreeSet::new(),
-            container_names: IndexMap::new(),
-            network_modes: IndexMap::new(),
-            networks_of_drivers: Vec::new(),
-            keys: IndexMap::new(),
-        };
+        let mut stack = Stack::default();
         stack.read_files(&documents, conversion)?;
         for (name, keys) in &stack.services {
             stack.roles.insert(name.clone(), role(name, keys));
@@ -350,28 +337,12 @@ fn role(name: &str, keys: &ServiceKeys) -> ServiceRole {
     }
 }
 
-/// Adds a comment and a warning about a translated value.
-pub(crate) fn warn(conversion: &mut Conversion, at: OutputPath, text: &str, place: &Place, hint: Option<&str>) {
-    conversion.add_comment(at, text);
-    let mut found = Diagnostic::warning(text, Some(place.clone()));
-    found.hint = hint.map(str::to_owned);
-    if !conversion.warnings.contains(&found) {
-        conversion.warnings.push(found);
-    }
-}
-
 /// Warns if a value decides how to translate, but contains a variable without an answer. `assumed`
 /// completes the sentence "the output assumes".
 pub(crate) fn warn_if_variable(conversion: &mut Conversion, at: OutputPath, key: &str, node: &Node, assumed: &str) {
     if values::texts(node, ':').iter().any(|text| affinity::varies(text)) {
         let text = format!("`{key}` depends on a variable without an answer: the output assumes {assumed}");
-        warn(
-            conversion,
-            at,
-            &text,
-            &node.place,
-            Some("set the variable in a file for `--answers`"),
-        );
+        conversion.warn_of_variable(at, &text, &node.place);
     }
 }
 

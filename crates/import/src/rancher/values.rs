@@ -3,8 +3,9 @@
 use indexmap::IndexMap;
 use serde_yaml::Value as Yaml;
 
+use crate::conversion::{Conversion, OutputPath};
 use crate::did_you_mean;
-use hoist_compose::tree::{Node, Value};
+use hoist_compose::tree::{Entry, Node, Value};
 
 /// Returns the text of a scalar.
 pub(crate) fn text(node: &Node) -> Option<String> {
@@ -143,5 +144,17 @@ pub(crate) fn shown(node: &Node) -> String {
     match &node.value {
         Value::List(_) | Value::Map(_) => node.to_json().to_string(),
         _ => node.scalar_text().unwrap_or_default(),
+    }
+}
+
+impl Conversion {
+    /// Reports a value without an equivalent. The warning points to the value.
+    pub(super) fn not_converted_node(&mut self, at: OutputPath, what: &str, node: &Node, why: &str) {
+        self.not_converted_value(at, what, Some(&shown(node)), why, &node.place);
+    }
+
+    /// Reports an entry without an equivalent. The warning points to its key.
+    pub(super) fn not_converted_entry(&mut self, at: OutputPath, what: &str, entry: &Entry, why: &str) {
+        self.not_converted_value(at, what, Some(&shown(&entry.value)), why, &entry.key);
     }
 }

@@ -34,7 +34,7 @@ pub(super) fn read(tree: &Node, findings: &mut Findings) -> Vec<DnsZone> {
         let [name, provider] = ["zone", "provider"].map(|key| text(node, key).unwrap_or_default());
         let name = name.trim_end_matches('.').to_ascii_lowercase();
         let mut refuse = |key: &str, message: String, hint: &str| {
-            findings.error_hint(message, &node.get(key).unwrap_or(node).place, Some(hint.to_owned()));
+            findings.error_hint(message, &node.get(key).unwrap_or(node).place, hint);
         };
         if !is_name(&name) {
             refuse(

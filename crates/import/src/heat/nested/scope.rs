@@ -95,7 +95,7 @@ impl NestedScope {
                 let value = self.parameters.get(name.as_text()?)?.clone();
                 return Some(path.iter().fold(value, |value, step| {
                     let both = Value::List(vec![self.rewrite(step), value]);
-                    call("Fn::Select", with(both, &argument.place))
+                    mapping_of("Fn::Select", with(both, &argument.place))
                 }));
             }
             "get_resource" | "get_attr" => &self.resources,
@@ -109,7 +109,7 @@ impl NestedScope {
         };
         let name = names.get(first.as_text()?)?.clone();
         first.value = Value::Text(name);
-        Some(call(function, new))
+        Some(mapping_of(function, new))
     }
 
     /// Returns a condition, in which a text can be the name of another condition.
@@ -149,7 +149,7 @@ pub(crate) fn insert_outputs(node: &mut Node, outputs: &Outputs, depth: usize) {
     {
         let place = node.place.clone();
         let value = path.iter().fold(value.clone(), |value, step| {
-            call("Fn::Select", with(Value::List(vec![step.clone(), value]), &place))
+            mapping_of("Fn::Select", with(Value::List(vec![step.clone(), value]), &place))
         });
         *node = value;
         return insert_outputs(node, outputs, depth - 1);
@@ -179,15 +179,15 @@ pub(crate) fn text(text: impl Into<String>, place: &Place) -> Node {
     with(Value::Text(text.into()), place)
 }
 
-/// Returns the call of a function.
-pub(crate) fn call(function: &str, argument: Node) -> Node {
-    let place = argument.place.clone();
+/// Returns a mapping with one entry, which is also the form of a function call.
+pub(crate) fn mapping_of(key: &str, value: Node) -> Node {
+    let place = value.place.clone();
     let entry = Entry {
         key: place.clone(),
-        value: argument,
+        value,
     };
     with(
-        Value::Map(Box::new(Mapping::from_iter([(function.to_owned(), entry)]))),
+        Value::Map(Box::new(Mapping::from_iter([(key.to_owned(), entry)]))),
         &place,
     )
 }

@@ -58,10 +58,7 @@ impl Translator<'_> {
 
     /// Reports a resource that is not in the output.
     fn untranslated(&mut self, name: &str, resource: &Resource, user: Option<&str>) {
-        let shown = resource.properties.as_ref().map(|node| {
-            let found = self.evaluate(node);
-            self.outline(&found)
-        });
+        let shown = self.outline_properties(resource);
         let what = format!("{name} ({})", resource.kind);
         if types::known(&resource.kind).is_none() || resource.definition().is_some() {
             let why = self.why_no_counterpart(resource);

@@ -8,7 +8,7 @@ use crate::links::Links;
 use hoist_compose::source::Place;
 
 use super::super::service_links::AliasTarget;
-use super::super::stack::{Stack, warn};
+use super::super::stack::Stack;
 use super::{ResolvedRule, same_port};
 
 /// Stores the targets of the balancer's name. The balanced services get the name as an alias if
@@ -45,7 +45,7 @@ pub(super) fn name(
             direct.join(", ")
         );
         if called {
-            warn(conversion, Vec::new(), &why, place, None);
+            conversion.warn(Vec::new(), &why, place);
         }
         behind.nothing = Some(why);
     }

@@ -27,12 +27,12 @@ pub(super) fn configuration(config: &Node, name: &str, common: &mut RouteSpec, c
             _ if CONFIG.contains(&key.as_str()) => {
                 let why = "Hoist generates the HAProxy configuration";
                 let what = format!("load_balancer_config.{key} of {name}");
-                conversion.not_converted_value(Vec::new(), &what, Some(&values::shown(&entry.value)), why, &entry.key);
+                conversion.not_converted_entry(Vec::new(), &what, entry, why);
             }
             _ => {
                 let what = format!("load_balancer_config.{key} of {name}");
                 let why = values::unknown(key, &CONFIG);
-                conversion.not_converted_value(Vec::new(), &what, Some(&values::shown(&entry.value)), &why, &entry.key);
+                conversion.not_converted_entry(Vec::new(), &what, entry, &why);
             }
         }
     }

@@ -52,26 +52,18 @@ impl Stack {
                 "volumes" => self.resources.entry("volumes").or_default().push(entry.value.clone()),
                 "networks" if entry.value.as_map().is_none_or(Mapping::is_empty) => {}
                 "networks" => {
-                    let shown = values::shown(&entry.value);
-                    conversion.not_converted_value(Vec::new(), name, Some(&shown), keys::ONE_NETWORK, &entry.key);
+                    conversion.not_converted_entry(Vec::new(), name, entry, keys::ONE_NETWORK);
                 }
                 "secrets" => self.resources.entry("secrets").or_default().push(entry.value.clone()),
                 "catalog" | ".catalog" => catalogue(name, entry, conversion),
                 "hosts" | "dependencies" | "kubernetes" | "stacks" => {
                     let why = "only Rancher's catalogue and hosts use it";
-                    conversion.not_converted_value(
-                        Vec::new(),
-                        name,
-                        Some(&values::shown(&entry.value)),
-                        why,
-                        &entry.key,
-                    );
+                    conversion.not_converted_entry(Vec::new(), name, entry, why);
                 }
                 _ => {
                     let known = ["version", "services", "volumes", "networks", "secrets", "catalog"];
-                    let shown = values::shown(&entry.value);
                     let why = values::unknown(name, &known);
-                    conversion.not_converted_value(Vec::new(), name, Some(&shown), &why, &entry.key);
+                    conversion.not_converted_entry(Vec::new(), name, entry, &why);
                 }
             }
         }
