@@ -31,10 +31,7 @@ pub fn bootstrap_digest(host: &Host, settings: &BootstrapSettings) -> String {
         digest.update([0]);
         digest.update(text);
     }
-    digest.finalize()[..16]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(&digest.finalize()[..16])
 }
 
 #[cfg(test)]

@@ -143,7 +143,27 @@ const NO_DNS: [&str; 2] = ["Temporary failure resolving", "Could not resolve"];
 const ALLOW_FORWARDING: &str = "set both `AllowTcpForwarding` and `AllowStreamLocalForwarding` to `local` or `yes` in the \
                                 host's /etc/ssh/sshd_config and sshd_config.d, and run `sudo systemctl reload ssh` there";
 
+/// Returns a function that wraps the error of a failed call with the host and the attempted action.
+pub(crate) fn during(host: &str, action: &'static str) -> impl FnOnce(EngineError) -> BootstrapError {
+    let host = host.to_owned();
+    move |source| BootstrapError::Engine {
+        host,
+        action: action.to_owned(),
+        source: Box::new(source),
+    }
+}
+
 impl BootstrapError {
+    /// Returns the error of a step that failed without output.
+    pub(crate) fn step(host: &str, step: &'static str, reason: impl std::fmt::Display) -> BootstrapError {
+        BootstrapError::Step {
+            host: host.to_owned(),
+            step,
+            reason: reason.to_string(),
+            output: Vec::new(),
+        }
+    }
+
     /// Returns what the user can do about the error.
     pub fn hint(&self) -> Option<String> {
         let hint = match self {

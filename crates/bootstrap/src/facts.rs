@@ -102,14 +102,10 @@ pub(super) async fn survey(
 ) -> Result<HostSurvey, BootstrapError> {
     progress(BootstrapProgress::ReadingFacts);
     let output = session.run("reading facts", SCRIPT).await?;
-    parse(&output).ok_or_else(|| BootstrapError::Step {
-        host: host.to_string(),
-        step: "reading facts",
-        reason: output
-            .last_lines(1)
-            .pop()
-            .unwrap_or_else(|| "the host returned no output".to_string()),
-        output: output.last_lines(20),
+    parse(&output).ok_or_else(|| {
+        let last_line = output.last_lines(1).pop();
+        let reason = last_line.as_deref().unwrap_or("the host returned no output");
+        output.failure(host, "reading facts", reason)
     })
 }
 

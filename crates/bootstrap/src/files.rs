@@ -6,8 +6,9 @@ use sha2::{Digest, Sha256};
 use super::docker::daemon_json;
 use super::facts::{BootstrapState, HostSurvey};
 use super::pki::Certificate;
+use super::ready::WRITING;
 use super::templates::render;
-use super::{Api, BootstrapSettings, PKI_FOLDER};
+use super::{Api, BootstrapError, BootstrapSettings, PKI_FOLDER};
 
 pub(super) const DAEMON_JSON: &str = "/etc/docker/daemon.json";
 const DAEMON_RECORD: &str = "/etc/hoist/daemon-settings.json";
@@ -111,25 +112,16 @@ impl HostFile {
     }
 }
 
-/// Why the needed files cannot be determined.
-#[derive(Debug)]
-pub(super) enum FilesError {
-    /// `daemon.json` is not valid JSON.
-    DaemonJson(String),
-    /// The host's settings conflict with Hoist's.
-    Unsupported(String),
-    /// A template could not be rendered.
-    Fault(String),
-}
-
 /// Determines the needed files. `ca` is the certificate of the pool's CA in PEM if the API uses
 /// TLS. The API listens on `addresses`.
 pub(super) fn needed(
+    host: &str,
     settings: &BootstrapSettings,
     survey: &HostSurvey,
     ca: Option<&str>,
     addresses: &[String],
-) -> Result<FileChanges, FilesError> {
+) -> Result<FileChanges, BootstrapError> {
+    let fault = |error: minijinja::Error| BootstrapError::step(host, WRITING, error);
     let state = &survey.state;
     let mut merged = daemon_json::merge(
         state.daemon_json.as_deref(),
@@ -137,7 +129,7 @@ pub(super) fn needed(
         &settings.daemon,
         settings.api,
     )
-    .map_err(refusal)?;
+    .map_err(|conflict| refusal(host, conflict))?;
     // The default bridge takes its MTU only when the engine starts, which is no reason to restart it.
     let starts = survey.facts.docker_version.is_none() || (merged.text.is_some() && !merged.reloadable);
     if let Some(mtu) = survey.facts.outbound_mtu().filter(|_| starts && !state.mtu_option) {
@@ -196,32 +188,27 @@ pub(super) fn needed(
 }
 
 fn is_installed(state: &BootstrapState, file: &HostFile) -> bool {
-    let digest: String = Sha256::digest(&file.text)
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let digest = hex::encode(Sha256::digest(&file.text));
     state
         .files
         .get(&file.path)
         .is_some_and(|existing| existing.digest == digest && existing.mode == file.mode && existing.owner == "0")
 }
 
-fn refusal(conflict: daemon_json::ConfigConflict) -> FilesError {
-    match conflict {
-        daemon_json::ConfigConflict::Invalid(reason) => FilesError::DaemonJson(reason),
-        daemon_json::ConfigConflict::Hosts { by_settings: true } => FilesError::Unsupported(
+fn refusal(host: &str, conflict: daemon_json::ConfigConflict) -> BootstrapError {
+    let host = host.to_owned();
+    let reason = match conflict {
+        daemon_json::ConfigConflict::Invalid(reason) => return BootstrapError::DaemonJson { host, reason },
+        daemon_json::ConfigConflict::Hosts { by_settings: true } => {
             "`hosts` is not allowed in the pool's `docker.daemon`: `docker.api` and `docker.port` set where the engine \
              listens"
-                .to_string(),
-        ),
-        daemon_json::ConfigConflict::Hosts { by_settings: false } => FilesError::Unsupported(format!(
+                .to_string()
+        }
+        daemon_json::ConfigConflict::Hosts { by_settings: false } => format!(
             "`hosts` in its {DAEMON_JSON} conflicts with the sockets that systemd passes to the engine: remove `hosts`"
-        )),
-    }
-}
-
-fn fault(error: impl std::fmt::Display) -> FilesError {
-    FilesError::Fault(error.to_string())
+        ),
+    };
+    BootstrapError::Unsupported { host, reason }
 }
 
 #[cfg(test)]
@@ -231,7 +218,7 @@ mod tests {
     use super::*;
 
     fn needed_with(settings: &BootstrapSettings, survey: &HostSurvey, ca: Option<&str>) -> FileChanges {
-        needed(settings, survey, ca, &["10.0.0.5".to_owned()]).unwrap_or_else(|refusal| panic!("{refusal:?}"))
+        needed("web-1", settings, survey, ca, &["10.0.0.5".to_owned()]).unwrap_or_else(|refusal| panic!("{refusal:?}"))
     }
 
     /// Returns the host's survey after the files were written.

@@ -76,7 +76,7 @@ impl Rules {
     pub fn digest(&self, settings: &BootstrapSettings) -> String {
         // Only the host knows its SSH port.
         let digest = Sha256::digest(self.render(settings, 0) + UNIT);
-        digest[..8].iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(&digest[..8])
     }
 
     fn render(&self, settings: &BootstrapSettings, ssh_port: u16) -> String {
@@ -220,22 +220,16 @@ pub async fn load(
 
 /// Returns what loading these rules would do.
 async fn check(session: &SshSession, rules: &str, may_install: bool) -> Result<Loaded, BootstrapError> {
-    let failed = |reason, output| BootstrapError::Step {
-        host: session.host().to_owned(),
-        step: STEP,
-        reason,
-        output,
-    };
     let install = if may_install { "yes" } else { "no" };
     let script = with_variables(SCRIPT, &[("action", "check"), ("rules", rules), ("install", install)]);
-    let script = script.map_err(|error| failed(error.to_string(), Vec::new()))?;
+    let script = script.map_err(|error| session.failed(STEP, error))?;
     let output = session.run_as_root(STEP, &script).await?;
     let reason = output.stderr.trim().to_owned();
     match output.status {
         Some(0) if output.stdout.trim() == "unchanged" => Ok(Loaded::Unchanged),
         Some(0) => Ok(Loaded::Changed),
         Some(CANNOT_LOAD) => Ok(Loaded::Impossible(reason)),
-        _ => Err(failed(reason, output.last_lines(20))),
+        _ => Err(output.failure(session.host(), STEP, reason)),
     }
 }
 

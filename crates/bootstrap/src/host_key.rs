@@ -19,12 +19,8 @@ pub async fn prepare(session: &SshSession, exposed: &str) -> Result<String, Boot
         .lines()
         .last()
         .filter(|key| key.starts_with("ssh-ed25519 ") && *key != exposed);
-    key.map(str::to_owned).ok_or_else(|| BootstrapError::Step {
-        host: session.host().to_owned(),
-        step: STEP,
-        reason: "`ssh-keygen` returned no new key".into(),
-        output: output.last_lines(20),
-    })
+    key.map(str::to_owned)
+        .ok_or_else(|| output.failure(session.host(), STEP, "`ssh-keygen` returned no new key"))
 }
 
 /// Makes the host use the key of [`prepare`].

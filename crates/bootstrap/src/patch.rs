@@ -78,7 +78,7 @@ impl HostAccess<'_> {
             (self.progress)(BootstrapProgress::CheckingUpdates);
         }
         let script = with_variables(STATUS, &[("packages", if packages { "yes" } else { "no" })]);
-        let script = script.map_err(|error| self.failed(CHECKING, error.to_string()))?;
+        let script = script.map_err(|error| BootstrapError::step(&self.host.name, CHECKING, error))?;
         let output = session.run_as_root(CHECKING, &script).await?;
         match output.success() {
             true => Ok(parse(boot, &output.stdout)),
@@ -169,7 +169,7 @@ impl HostAccess<'_> {
             })
         };
         let waited = wait_until(self.boot_timeout, Duration::from_secs(2), ask).await;
-        waited.map_err(|error| self.failed(REBOOTING, error.to_string()))
+        waited.map_err(|error| BootstrapError::step(&self.host.name, REBOOTING, error))
     }
 
     async fn connect(&self) -> Result<SshSession, BootstrapError> {
@@ -181,21 +181,7 @@ impl HostAccess<'_> {
     }
 
     fn failure(&self, step: &'static str, output: &ScriptOutput) -> BootstrapError {
-        BootstrapError::Step {
-            host: self.host.name.clone(),
-            step,
-            reason: install::reason(output),
-            output: output.last_lines(20),
-        }
-    }
-
-    fn failed(&self, step: &'static str, reason: String) -> BootstrapError {
-        BootstrapError::Step {
-            host: self.host.name.clone(),
-            step,
-            reason,
-            output: Vec::new(),
-        }
+        output.failure(&self.host.name, step, install::reason(output))
     }
 }
 

@@ -102,12 +102,11 @@ pub(super) fn check_forwarding(
     if settings.api != Api::Ssh || !survey.state.forbids_forwarding {
         return Ok(());
     }
-    Err(BootstrapError::Step {
-        host: host.name.clone(),
-        step: FORWARDING,
-        reason: "the settings of its sshd forbid it".to_owned(),
-        output: Vec::new(),
-    })
+    Err(BootstrapError::step(
+        &host.name,
+        FORWARDING,
+        "the settings of its sshd forbid it",
+    ))
 }
 
 /// Returns a message if the host's firewall seems to block the cluster's ports.

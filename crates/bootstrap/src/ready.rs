@@ -37,7 +37,7 @@ use needed_changes::NeededChanges;
 /// returns at that very moment stays `down`.
 pub(super) const NODE_DOWN_AFTER: Duration = Duration::from_secs(8);
 
-const WRITING: &str = "writing files";
+pub(super) const WRITING: &str = "writing files";
 const STARTING: &str = "starting Docker";
 const VERIFYING: &str = "verifying the Docker API";
 
@@ -290,7 +290,7 @@ impl Bootstrap<'_> {
     }
 
     fn rendered(&self, name: &str, values: minijinja::Value, step: &'static str) -> Result<String, BootstrapError> {
-        render(name, values).map_err(|error| self.failed(step, error.to_string(), Vec::new()))
+        render(name, values).map_err(|error| BootstrapError::step(&self.host.name, step, error))
     }
 
     fn succeeded(&self, step: &'static str, output: ScriptOutput) -> Result<(), BootstrapError> {
@@ -308,20 +308,11 @@ impl Bootstrap<'_> {
             (message, Some(cause)) => format!("{message}: {}", cause.trim()),
             (message, None) => message.to_string(),
         };
-        Err(self.failed(step, reason, output.last_lines(20)))
+        Err(output.failure(&self.host.name, step, reason))
     }
 
     fn untrusted(&self, error: TrustError) -> BootstrapError {
         error.of_pool(&self.settings.pool)
-    }
-
-    fn failed(&self, step: &'static str, reason: String, output: Vec<String>) -> BootstrapError {
-        BootstrapError::Step {
-            host: self.host.name.clone(),
-            step,
-            reason,
-            output,
-        }
     }
 }
 

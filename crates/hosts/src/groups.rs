@@ -110,15 +110,9 @@ pub fn number_in(group: &str, name: &str) -> Option<u32> {
 
 /// Sorts hosts by group and then by number: `web-2` before `web-10`.
 pub fn sort_hosts(hosts: &mut [Host]) {
-    hosts.sort_by(|a, b| {
-        let key = |host: &Host| {
-            (
-                host.group.clone(),
-                host_number(host).unwrap_or(u32::MAX),
-                host.name.clone(),
-            )
-        };
-        key(a).cmp(&key(b))
+    hosts.sort_by_cached_key(|host| {
+        let number = host_number(host).unwrap_or(u32::MAX);
+        (host.group.clone(), number, host.name.clone())
     });
 }
 

@@ -28,6 +28,7 @@ use tokio::sync::{Mutex, OnceCell};
 
 use super::groups::sort_hosts;
 use super::key_pair::KeyPair;
+use super::providers::unsupported;
 use super::records::Records;
 use super::{
     CreateProgress, Host, HostChanges, HostError, HostRequest, OnChange, OnProviderProgress, Provider, ProviderKind,
@@ -121,10 +122,7 @@ impl LocalProvider {
 
     async fn create_host(&self, request: &HostRequest, progress: OnProviderProgress<'_>) -> Result<Host, HostError> {
         let GroupProvider::Local(settings) = &request.settings else {
-            return Err(HostError::Unsupported {
-                group: request.group.clone(),
-                provider: ProviderKind::of(&request.settings).as_str(),
-            });
+            return Err(unsupported(&request.group, ProviderKind::of(&request.settings)));
         };
         let key = self.client_key(&request.pool).await?;
         let found = match self.find(request).await? {
@@ -156,12 +154,11 @@ impl LocalProvider {
             .ok_or_else(|| HostError::Local {
                 host: request.name.clone(),
                 action: "finding its container".into(),
-                source: Box::new(EngineError::Call {
-                    engine: self.engine.name.clone(),
-                    action: "list containers".into(),
-                    status: None,
-                    message: "the container no longer exists, or lacks Hoist's labels".into(),
-                }),
+                source: Box::new(call_failed(
+                    &self.engine,
+                    "list containers",
+                    "the container no longer exists, or lacks Hoist's labels",
+                )),
             })
     }
 
@@ -420,6 +417,16 @@ fn label(key: &str, value: &str) -> String {
     format!("{key}={value}")
 }
 
+/// Returns the error of a call whose failure Hoist has found, not the engine.
+fn call_failed(engine: &Engine, action: &str, message: &str) -> EngineError {
+    EngineError::Call {
+        engine: engine.name.clone(),
+        action: action.to_owned(),
+        status: None,
+        message: message.to_owned(),
+    }
+}
+
 fn authorized_keys(keys: &str) -> UploadedFile {
     file(AUTHORIZED_KEYS, 0o600, LOGIN_USER_ID, keys)
 }
@@ -470,15 +477,7 @@ impl Provider for LocalProvider {
         pool: &'a str,
         hosts: &'a HostChanges,
     ) -> BoxFuture<'a, Result<Vec<ResourceChange>, HostError>> {
-        resources::missing(
-            &self.engine,
-            &self.images,
-            &self.state,
-            pool,
-            hosts,
-            self.addresses.shared,
-        )
-        .boxed()
+        resources::missing(self, pool, hosts).boxed()
     }
 
     fn create<'a>(

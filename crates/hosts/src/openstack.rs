@@ -49,7 +49,7 @@ use futures_util::future::BoxFuture;
 use tokio::sync::{Mutex, OnceCell};
 
 use super::groups::sort_hosts;
-use super::providers::OperatorMachine;
+use super::providers::{OperatorMachine, unsupported};
 use super::{
     Host, HostChanges, HostError, HostKey, HostRequest, Jump, OnChange, OnProviderProgress, PortUse, Provider,
     ProviderKind, ResourceChange,
@@ -71,7 +71,6 @@ use resource_creator::ResourceCreator;
 use server_body::ServerInputs;
 pub(super) use server_settings::creation_settings;
 use session::CloudSession;
-use watch::ServerPoller;
 
 /// The servers of one pool in one cloud.
 #[derive(Debug)]
@@ -86,7 +85,6 @@ pub struct OpenstackProvider {
     unchanged_groups: Mutex<Option<Vec<SecurityGroup>>>,
     /// The last plan since the servers were listed. The next update makes exactly its changes.
     planned: Mutex<Option<(HostChanges, planning::CloudPlan)>>,
-    watch: ServerPoller,
     caller: Caller,
     location: LocationRecord,
     ownership: Ownership,
@@ -126,7 +124,6 @@ impl OpenstackProvider {
             listed: Mutex::default(),
             unchanged_groups: Mutex::default(),
             planned: Mutex::default(),
-            watch: ServerPoller::default(),
             server_inputs: Mutex::default(),
         }))
     }
@@ -188,13 +185,7 @@ impl OpenstackProvider {
         self.remember_location()?;
         let references = apply::apply(creator, &self.cloud_spec, &plan.cloud, &plan.difference, done).await?;
         if plan.changes_addresses() {
-            servers::wait_for_addresses(
-                creator,
-                &self.watch,
-                &self.observe().await?,
-                self.cloud_spec.first().timeout,
-            )
-            .await?;
+            servers::wait_for_addresses(creator, &self.observe().await?, self.cloud_spec.first().timeout).await?;
         }
         if !plan.balancer.is_empty() {
             Box::pin(self.update_balancer(done)).await?;
@@ -211,14 +202,11 @@ impl OpenstackProvider {
 
     async fn create_host(&self, request: &HostRequest, progress: OnProviderProgress<'_>) -> Result<Host, HostError> {
         if !is_openstack(request) || !self.cloud_spec.groups.contains_key(&request.group) {
-            return Err(HostError::Unsupported {
-                group: request.group.clone(),
-                provider: ProviderKind::of(&request.settings).as_str(),
-            });
+            return Err(unsupported(&request.group, ProviderKind::of(&request.settings)));
         }
         let server_inputs = self.server_inputs.lock().await.clone();
         let server_inputs = server_inputs.ok_or_else(|| server_body::unplanned(request))?;
-        let server = servers::create(self.creator().await?, &server_inputs, &self.watch, request, progress).await?;
+        let server = servers::create(self.creator().await?, &server_inputs, request, progress).await?;
         let host = self.host_of(&server).ok_or_else(|| CloudError::Answer {
             action: format!("create server `{}`", server.name),
             reason: "the server lacks the metadata that it was created with".into(),
@@ -279,7 +267,7 @@ impl OpenstackProvider {
         let (creator, (group, changes)) = (self.creator().await?, self.rules_for(ports).await?.unwrap_or_default());
         for change in changes {
             match &change.action {
-                CloudAction::OpenPort(rule) => apply::open(creator, &creator.pool, &group, rule).await?,
+                CloudAction::OpenPort(rule) => apply::open(creator, &group, rule).await?,
                 CloudAction::Remove { kind, id } => creator.remove(*kind, id).await?,
                 _ => continue,
             }
@@ -374,11 +362,11 @@ impl Provider for OpenstackProvider {
     }
 
     fn remove<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, Result<(), HostError>> {
-        async { Ok(removal::host(self.creator().await?, &self.watch, &self.cloud_spec, host).await?) }.boxed()
+        async { Ok(removal::host(self.creator().await?, &self.cloud_spec, host).await?) }.boxed()
     }
 
     fn remove_machine<'a>(&'a self, host: &'a Host) -> BoxFuture<'a, Result<(), HostError>> {
-        async { Ok(removal::server(self.creator().await?, &self.watch, host).await?) }.boxed()
+        async { Ok(removal::server(self.creator().await?, host).await?) }.boxed()
     }
 
     fn remove_shared<'a>(&'a self, _pool: &'a str, done: OnChange<'a>) -> BoxFuture<'a, Result<(), HostError>> {

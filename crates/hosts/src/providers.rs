@@ -119,7 +119,7 @@ impl Providers {
     }
 }
 
-fn unsupported(group: &str, kind: ProviderKind) -> HostError {
+pub(crate) fn unsupported(group: &str, kind: ProviderKind) -> HostError {
     HostError::Unsupported {
         group: group.to_owned(),
         provider: kind.as_str(),

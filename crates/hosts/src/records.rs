@@ -25,7 +25,7 @@ impl Records {
 
     /// Keys come from outside, so they are not used as file names.
     fn file(&self, key: &str) -> PathBuf {
-        self.folder.join(format!("{}.json", hex(&Sha256::digest(key))))
+        self.folder.join(format!("{}.json", hex::encode(Sha256::digest(key))))
     }
 
     /// Returns a record; `None` if it is missing or invalid.
@@ -41,7 +41,7 @@ impl Records {
     pub fn put_new(&self, record: &impl Serialize) -> io::Result<String> {
         let mut random = [0; 16];
         aws_lc_rs::rand::fill(&mut random).map_err(|_| io::Error::other("no random numbers"))?;
-        let key = hex(&random);
+        let key = hex::encode(random);
         self.put(&key, record).map(|()| key)
     }
 
@@ -54,11 +54,7 @@ impl Records {
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
-fn unless_missing(removed: io::Result<()>) -> io::Result<()> {
+pub fn unless_missing(removed: io::Result<()>) -> io::Result<()> {
     match removed {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,

@@ -11,6 +11,7 @@ use sha2::{Digest, Sha256};
 
 use minijinja::context;
 
+use crate::error::during;
 use crate::facts::HostSurvey;
 use crate::ssh::session::SshSession;
 use crate::templates::render;
@@ -58,56 +59,27 @@ pub(crate) async fn verify(
         return Ok(());
     }
     progress(BootstrapProgress::StartingFirstContainer);
-    let notices = run(engine, &survey.facts).await.map_err(|failure| match failure {
-        RunFailure::Refused(reason) => BootstrapError::FirstContainer {
-            host: host.to_string(),
-            reason,
-        },
-        RunFailure::Engine(source) => BootstrapError::Engine {
-            host: host.to_string(),
-            action: STEP.to_string(),
-            source: Box::new(source),
-        },
-    })?;
-    for notice in notices {
+    for notice in run(host, engine, &survey.facts).await? {
         progress(BootstrapProgress::Notice(notice));
     }
-    let unwritten = |reason: String, output: Vec<String>| BootstrapError::Step {
-        host: host.to_string(),
-        step: STEP,
-        reason,
-        output,
-    };
     let script =
-        render("first-container.sh", context! { record }).map_err(|error| unwritten(error.to_string(), Vec::new()))?;
+        render("first-container.sh", context! { record }).map_err(|error| BootstrapError::step(host, STEP, error))?;
     let output = session.run_as_root(STEP, &script).await?;
     if output.success() {
         return Ok(());
     }
-    Err(unwritten(
-        "the container ran, but the result cannot be saved on the host".to_string(),
-        output.last_lines(20),
+    Err(output.failure(
+        host,
+        STEP,
+        "the container ran, but the result cannot be saved on the host",
     ))
-}
-
-/// Why the container did not run.
-#[derive(Debug)]
-enum RunFailure {
-    /// The engine refused or the container failed. Contains the reason.
-    Refused(String),
-    /// The engine did not answer.
-    Engine(EngineError),
 }
 
 /// Returns the record that the host keeps after a successful test. It changes with the engine, the
 /// kernel and the security modules.
 fn record(facts: &Facts, engine_version: &str) -> String {
-    let mut digest = Sha256::new();
-    digest.update(executable(&facts.architecture).unwrap_or_default());
-    let program: String = digest.finalize()[..4]
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
+    let digest = Sha256::digest(executable(&facts.architecture).unwrap_or_default());
+    let program = hex::encode(&digest[..4]);
     let selinux = facts.selinux.as_deref().unwrap_or("none");
     format!(
         "{program} docker={engine_version} kernel={} apparmor={} selinux={selinux}",
@@ -116,14 +88,18 @@ fn record(facts: &Facts, engine_version: &str) -> String {
 }
 
 /// Runs the test container, then removes it and its image. Returns messages for the user.
-async fn run(engine: &Engine, facts: &Facts) -> Result<Vec<String>, RunFailure> {
+async fn run(host: &str, engine: &Engine, facts: &Facts) -> Result<Vec<String>, BootstrapError> {
+    let refused = |reason: String| BootstrapError::FirstContainer {
+        host: host.to_owned(),
+        reason,
+    };
     let Some(program) = executable(&facts.architecture) else {
         return Ok(vec![format!(
             "cannot test whether Docker starts containers: Hoist has no test program for the architecture {}",
             facts.architecture
         )]);
     };
-    let archive = packed(&program).map_err(|error| RunFailure::Refused(error.to_string()))?;
+    let archive = packed(&program).map_err(|error| refused(error.to_string()))?;
     let is_interference = |error: &EngineError| error.is_not_found() || error.is_conflict();
     let run = retry(ATTEMPTS, is_interference, || async {
         let ran = run_once(engine, archive.clone()).await;
@@ -132,15 +108,15 @@ async fn run(engine: &Engine, facts: &Facts) -> Result<Vec<String>, RunFailure> 
     });
     match tokio::time::timeout(TIMEOUT, run).await {
         Ok(Ok((0, warnings))) => Ok(notices(warnings)),
-        Ok(Ok((code, _))) => Err(RunFailure::Refused(format!(
+        Ok(Ok((code, _))) => Err(refused(format!(
             "the test container exited with code {code} instead of 0"
         ))),
-        Ok(Err(EngineError::Call { message, .. })) => Err(RunFailure::Refused(message)),
-        Ok(Err(error)) => Err(RunFailure::Engine(error)),
+        Ok(Err(EngineError::Call { message, .. })) => Err(refused(message)),
+        Ok(Err(error)) => Err(during(host, STEP)(error)),
         Err(_) => {
             // Best effort: the engine hangs, and the error is reported in any case.
             let _ = tokio::time::timeout(REMOVAL_TIMEOUT, remove(engine)).await;
-            Err(RunFailure::Refused(format!(
+            Err(refused(format!(
                 "the test container did not exit within {} s",
                 TIMEOUT.as_secs()
             )))

@@ -158,12 +158,7 @@ async fn run_attempts(
     let host = session.host();
     for attempt in 1.. {
         progress(BootstrapProgress::InstallingDocker { attempt });
-        let script = script(attempt).map_err(|error| BootstrapError::Step {
-            host: host.to_string(),
-            step: STEP,
-            reason: error.to_string(),
-            output: Vec::new(),
-        })?;
+        let script = script(attempt).map_err(|error| session.failed(STEP, error))?;
         let output = session.run_as_root(STEP, &script).await?;
         if output.success() {
             return Ok(output);

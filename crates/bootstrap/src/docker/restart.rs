@@ -1,5 +1,6 @@
 //! Restarts a host's engine without changing its settings.
 
+use crate::error::during;
 use crate::{BootstrapError, ReadyHost, SshSession};
 use hoist_engine::{EngineError, RetryPolicy, labels, retry};
 
@@ -19,16 +20,12 @@ const RESTART: &str = "systemctl reset-failed docker.service; systemctl restart 
 ///
 /// The host does not answer SSH, or its engine does not start.
 pub(crate) async fn restart_unused_engine(ready: &ReadyHost, joined_now: bool) -> Result<bool, BootstrapError> {
-    let host = &ready.host.name;
-    let listing = |source: EngineError| BootstrapError::Engine {
-        host: host.clone(),
-        action: "listing its containers".to_owned(),
-        source: Box::new(source),
-    };
     // The restart of an interrupted run continues on the host, and may close the connection now.
     let list = || ready.engine.containers(&[]);
     let containers = retry(RetryPolicy::default(), EngineError::is_unreachable, list);
-    let containers = containers.await.map_err(listing)?;
+    let containers = containers
+        .await
+        .map_err(during(&ready.host.name, "listing its containers"))?;
     let others = containers
         .iter()
         .filter(|container| !container.labels.contains_key(labels::KEEPS_IMAGE))

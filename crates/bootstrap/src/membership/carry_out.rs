@@ -21,7 +21,7 @@ use crate::docker::restart::restart_unused_engine;
 use crate::{BootstrapError, BootstrapProgress, ReadyHost};
 use hoist_compose::model::PoolNetworks;
 use hoist_engine::cluster::{ClusterSettings, LogSettings};
-use hoist_engine::error::{Logged, cause_chain};
+use hoist_engine::error::{Logged, cause_chain, unless_missing};
 use hoist_engine::nodes::NodeChange;
 use hoist_engine::{Engine, EngineError, labels};
 
@@ -303,10 +303,7 @@ impl MembershipChange<'_> {
                 // Rotate the join tokens first, because the removed host knows them. After an
                 // interruption, the next run still finds the node and repeats this.
                 manager()?.rotate_join_tokens().await?;
-                match manager()?.remove_node(node, true).await {
-                    Err(error) if !error.is_not_found() => Err(error.into()),
-                    _ => Ok(()),
-                }
+                Ok(unless_missing(manager()?.remove_node(node, true).await)?)
             }
             MembershipStep::Refuse(refusal) => Err(StepStartError::Final(self.refused(membership, *refusal))),
             MembershipStep::Wait(_) | MembershipStep::Done => Ok(()),

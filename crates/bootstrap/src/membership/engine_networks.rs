@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use crate::ReadyHost;
+use hoist_engine::error::unless_missing;
 use hoist_engine::models::NetworkCreateRequest;
 use hoist_engine::networks::{DEFAULT_MTU, GATEWAY_BRIDGE, MTU_OPTION};
 use hoist_engine::observation::{ObservedNetwork, ObservedNode};
@@ -76,10 +77,7 @@ pub(super) async fn fit_ingress_network(
     }
     for found in &networks {
         // After an interruption, the list may still have the engine's copy of a removed network.
-        match manager.remove_network(&found.id).await {
-            Err(error) if !error.is_not_found() => return Err(error),
-            _ => {}
-        }
+        unless_missing(manager.remove_network(&found.id).await)?;
     }
     let request = NetworkCreateRequest {
         name: "ingress".to_owned(),

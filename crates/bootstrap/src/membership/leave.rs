@@ -3,8 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::{during, stored_state};
+use super::stored_state;
 use crate::BootstrapError;
+use crate::error::during;
 use hoist_engine::error::cause_chain;
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
 use hoist_engine::{Engine, labels};

@@ -36,6 +36,7 @@ use self::observe::{Participant, node_state};
 pub use self::over_ssh::nodes_over_ssh;
 pub use self::remove_host::remove_host;
 pub use self::stored_state::{restore_from, stored_state};
+use super::error::during;
 use super::{BootstrapError, BootstrapProgress, ReadyHost};
 use hoist_compose::model::PoolNetworks;
 use hoist_engine::cluster::{ClusterSettings, LogSettings};
@@ -285,16 +286,6 @@ async fn label(manager: &Engine, nodes: &[(&ReadyHost, &ObservedNode)]) -> Resul
         Ok(changed.then(|| host.host.name.clone()))
     });
     Ok(try_join_all(labelling).await?.into_iter().flatten().collect())
-}
-
-/// Returns a function that wraps the error of a failed call with the host and the attempted action.
-fn during(host: &str, action: &'static str) -> impl FnOnce(EngineError) -> BootstrapError {
-    let host = host.to_owned();
-    move |source| BootstrapError::Engine {
-        host,
-        action: action.to_owned(),
-        source: Box::new(source),
-    }
 }
 
 /// Returns the address and port on which a manager listens for other nodes.

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::time::Duration;
 
-use super::during;
 use super::listen;
 use super::recovery::StoredState;
+use crate::error::during;
 use crate::ssh::session::{ScriptOutput, SshSession};
 use crate::templates::{CLUSTER_STATE, FORGET_CLUSTER, KEEP_CLUSTER_STATE, with_variables};
 use crate::{BootstrapError, ReadyHost};
@@ -38,9 +38,7 @@ pub async fn stored_state(
 
 /// Does the same as [`stored_state`] over the connection of the bootstrap.
 pub(super) async fn stored_state_of(ready: &ReadyHost) -> Result<Option<StoredState>, BootstrapError> {
-    let script = with_root(&ready.host, &ready.engine, READING, CLUSTER_STATE, &[]).await?;
-    let session = SshSession::connect(&ready.host, &ready.runtime_directory, SSH_LIMIT, &|_| ()).await?;
-    Ok(read(&session.run_as_root_to_success(READING, &script).await?.stdout))
+    stored_state(&ready.host, &ready.engine, &ready.runtime_directory).await
 }
 
 /// Deletes the stored cluster state of the host and restarts its engine, which is then in no
@@ -136,29 +134,15 @@ async fn run(
     script: &str,
     variables: &[(&str, &str)],
 ) -> Result<ScriptOutput, BootstrapError> {
-    let script = with_root(host, engine, step, script, variables).await?;
-    let session = SshSession::connect(host, runtime_directory, SSH_LIMIT, &|_| ()).await?;
-    session.run_as_root_to_success(step, &script).await
-}
-
-/// Returns the script with its variables, and with the engine's data directory as `root`.
-async fn with_root(
-    host: &Host,
-    engine: &Engine,
-    step: &'static str,
-    script: &str,
-    variables: &[(&str, &str)],
-) -> Result<String, BootstrapError> {
     let info = engine.info().await;
     let info = info.map_err(during(&host.name, "reading the path of its data directory"))?;
     let root = info.docker_root_dir.unwrap_or_else(|| "/var/lib/docker".to_owned());
-    let script = with_variables(script, &[&[("root", root.as_str())], variables].concat());
-    script.map_err(|error| BootstrapError::Step {
-        host: host.name.clone(),
-        step,
-        reason: format!("invalid path of the engine's data directory: {error}"),
-        output: Vec::new(),
-    })
+    let script = with_variables(script, &[&[("root", root.as_str())], variables].concat()).map_err(|error| {
+        let reason = format!("invalid path of the engine's data directory: {error}");
+        BootstrapError::step(&host.name, step, reason)
+    })?;
+    let session = SshSession::connect(host, runtime_directory, SSH_LIMIT, &|_| ()).await?;
+    session.run_as_root_to_success(step, &script).await
 }
 
 /// Parses the script's output. The first line is the time of the last write; the optional second

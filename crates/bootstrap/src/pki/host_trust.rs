@@ -285,19 +285,13 @@ async fn run_as(
     script: &str,
     variables: &[(&str, &str)],
 ) -> Result<ScriptOutput, BootstrapError> {
-    let failed = |reason| BootstrapError::Step {
-        host: session.host().to_owned(),
-        step,
-        reason,
-        output: Vec::new(),
-    };
-    let script = with_variables(script, variables).map_err(|error| failed(error.to_string()))?;
+    let script = with_variables(script, variables).map_err(|error| session.failed(step, error))?;
     let output = match user {
         User::Root => session.run_as_root(step, &script).await?,
         User::Login => session.run(step, &script).await?,
     };
     match (output.success(), output.stderr.lines().next_back()) {
         (true, _) => Ok(output),
-        (false, reason) => Err(failed(reason.unwrap_or("the SSH connection was lost").to_owned())),
+        (false, reason) => Err(session.failed(step, reason.unwrap_or("the SSH connection was lost"))),
     }
 }

@@ -60,7 +60,7 @@ impl Bootstrap<'_> {
             }
             Err(VerifyError::WrongEngine(reason)) => Err(match tls::refusal(&self.host.name, &reason) {
                 Some(reason) => self.untrusted(TrustError::Tls { reasons: vec![reason] }),
-                None => self.failed(VERIFYING, reason, Vec::new()),
+                None => session.failed(VERIFYING, reason),
             }),
             Err(VerifyError::Unreachable(reason)) => Err(self.unreachable(session, endpoint, reason).await?),
         }
@@ -88,7 +88,7 @@ impl Bootstrap<'_> {
             });
         }
         let reason = format!("nothing listens on port {}", self.settings.port);
-        Ok(self.failed(STARTING, reason, output.last_lines(20)))
+        Ok(output.failure(&self.host.name, STARTING, reason))
     }
 
     pub(super) async fn ready_over_ssh(
@@ -114,17 +114,13 @@ impl Bootstrap<'_> {
                     .await?;
                 self.ready_host(survey, private_address, endpoint, Some(tunnel), changed, version)
             }
-            Err(VerifyError::Unreachable(reason) | VerifyError::WrongEngine(reason)) => Err(BootstrapError::Step {
-                host: self.host.name.clone(),
-                step: FORWARDING,
-                reason,
-                output: Vec::new(),
-            }),
-            Err(VerifyError::Open) => Err(self.failed(
-                VERIFYING,
-                "it accepts connections without a certificate".to_string(),
-                Vec::new(),
-            )),
+            Err(VerifyError::Unreachable(reason) | VerifyError::WrongEngine(reason)) => {
+                Err(BootstrapError::step(&self.host.name, FORWARDING, reason))
+            }
+            Err(VerifyError::Open) => {
+                let reason = "it accepts connections without a certificate";
+                Err(BootstrapError::step(&self.host.name, VERIFYING, reason))
+            }
         }
     }
 

@@ -3,11 +3,13 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use super::{Bootstrap, WRITING};
+use indexmap::IndexSet;
+
+use super::Bootstrap;
 use crate::docker::api_addresses;
 use crate::docker::install::{DockerAction, InstallAction, install_action};
 use crate::facts::{HostSurvey, survey};
-use crate::files::{ApplyMethod, FileChanges, FilesError, needed};
+use crate::files::{ApplyMethod, FileChanges, needed};
 use crate::pki::{Certificate, HostTrust, Trust, TrustError, host_certificate};
 use crate::preflight::{check_firewall_backend, check_forwarding, firewall_note, preflight};
 use crate::ssh::options::real_address;
@@ -66,7 +68,10 @@ impl Bootstrap<'_> {
         check_forwarding(self.host, self.settings, &survey)?;
         let report = HostTrust::read(&session).await?;
         let trust = self.trust_for(&report).map_err(|error| self.untrusted(error))?;
-        let action = install_action(self.settings, &survey).map_err(|reason| self.unsupported(reason))?;
+        let action = install_action(self.settings, &survey).map_err(|reason| BootstrapError::Unsupported {
+            host: self.host.name.clone(),
+            reason,
+        })?;
         let address = real_address(self.host).await;
         let private_address = self.private_address(&survey, &address);
 
@@ -79,7 +84,7 @@ impl Bootstrap<'_> {
             if listen.is_empty() {
                 listen.push(private_address.clone());
             }
-            let mut files = needed(self.settings, &survey, ca, &listen).map_err(|refusal| self.refused(refusal))?;
+            let mut files = needed(&self.host.name, self.settings, &survey, ca, &listen)?;
             files.new_key = tls && certificate.is_none();
             Ok::<_, BootstrapError>(files)
         };
@@ -154,13 +159,7 @@ impl Bootstrap<'_> {
     /// which could otherwise get a certificate for the address of another one.
     pub(super) fn names(&self, address: &str) -> Vec<String> {
         let all = [address, &self.host.login.address, &self.host.name];
-        let mut names: Vec<String> = Vec::new();
-        for name in all {
-            if !names.iter().any(|existing| existing == name) {
-                names.push(name.to_string());
-            }
-        }
-        names
+        IndexSet::from(all).into_iter().map(str::to_owned).collect()
     }
 
     /// Returns the login user if it must join the group `docker` to access the engine's socket.
@@ -187,24 +186,6 @@ impl Bootstrap<'_> {
             || new_member.is_some()
             || !up("docker.service")
             || !files.sockets.iter().all(|socket| up(socket))
-    }
-
-    fn refused(&self, refusal: FilesError) -> BootstrapError {
-        match refusal {
-            FilesError::DaemonJson(reason) => BootstrapError::DaemonJson {
-                host: self.host.name.clone(),
-                reason,
-            },
-            FilesError::Unsupported(reason) => self.unsupported(reason),
-            FilesError::Fault(reason) => self.failed(WRITING, reason, Vec::new()),
-        }
-    }
-
-    fn unsupported(&self, reason: String) -> BootstrapError {
-        BootstrapError::Unsupported {
-            host: self.host.name.clone(),
-            reason,
-        }
     }
 }
 

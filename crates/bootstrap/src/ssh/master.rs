@@ -16,7 +16,7 @@ use tokio::process::Command;
 use tokio::time::Instant;
 
 use super::failure::{ConnectFailure, FailureKind, classify};
-use super::options::{jump_options, login_options, pinned_key, write_known_hosts};
+use super::options::{jump_options, login_options, write_known_hosts};
 use hoist_hosts::{Host, HostKey, Warn};
 
 /// Time limit for a login once the host has answered. A password manager or a hardware key may wait
@@ -58,9 +58,7 @@ impl Master {
                 control_directory.display()
             ))
         })?;
-        let known_hosts = pinned_key(host)
-            .map(|key| write_known_hosts(directory.path(), host, key))
-            .transpose()
+        let known_hosts = write_known_hosts(directory.path(), host)
             .map_err(|error| hopeless(format!("cannot write the `known_hosts` file: {error}")))?;
         let jump = jump_options(host, directory.path()).map_err(|error| hopeless(error.to_string()))?;
         let (log, socket) = (directory.path().join("log"), directory.path().join("master"));

@@ -28,9 +28,7 @@ pub fn interactive(
     terminal: bool,
     command: &[String],
 ) -> std::io::Result<Vec<OsString>> {
-    let known_hosts = pinned_key(host)
-        .map(|key| write_known_hosts(control_directory, host, key))
-        .transpose()?;
+    let known_hosts = write_known_hosts(control_directory, host)?;
     let mut words = vec![OsString::from("ssh")];
     if terminal {
         words.push("-t".into());
@@ -109,9 +107,7 @@ pub(crate) fn jump_options(host: &Host, folder: &Path) -> std::io::Result<Vec<Os
     let jump = jump
         .host()
         .ok_or_else(|| std::io::Error::other("its bastion does not run"))?;
-    let known_hosts = pinned_key(&jump)
-        .map(|key| write_known_hosts(folder, &jump, key))
-        .transpose()?;
+    let known_hosts = write_known_hosts(folder, &jump)?;
     let options = login_options(&jump, known_hosts.as_deref()).into_iter();
     let words = options
         .map(|word| word.to_string_lossy().into_owned())
@@ -166,13 +162,6 @@ pub(crate) fn login_options(host: &Host, known_hosts: Option<&Path>) -> Vec<OsSt
     words
 }
 
-pub(crate) fn pinned_key(host: &Host) -> Option<&str> {
-    match &host.login.host_key {
-        HostKey::Pinned(key) => Some(key),
-        HostKey::KnownHosts | HostKey::AcceptNew(_) => None,
-    }
-}
-
 fn alias(host: &Host) -> String {
     let plain = |text: &str| -> String {
         text.chars()
@@ -188,7 +177,10 @@ fn alias(host: &Host) -> String {
     format!("hoist.{}.{}", plain(&host.pool), plain(&host.name))
 }
 
-pub(crate) fn write_known_hosts(folder: &Path, host: &Host, key: &str) -> std::io::Result<PathBuf> {
+pub(crate) fn write_known_hosts(folder: &Path, host: &Host) -> std::io::Result<Option<PathBuf>> {
+    let HostKey::Pinned(key) = &host.login.host_key else {
+        return Ok(None);
+    };
     let path = folder.join(format!("{}.known_hosts", alias(host)));
     let lines: String = key
         .trim()
@@ -198,7 +190,7 @@ pub(crate) fn write_known_hosts(folder: &Path, host: &Host, key: &str) -> std::i
     if !std::fs::read_to_string(&path).is_ok_and(|existing| existing == lines) {
         hoist_base::private_file::write(&path, lines)?;
     }
-    Ok(path)
+    Ok(Some(path))
 }
 
 #[cfg(test)]

@@ -9,6 +9,7 @@ use tokio::net::TcpStream;
 
 use super::options::real_address;
 use super::session::SshSession;
+use crate::error::during;
 use crate::{Api, BootstrapError, BootstrapSettings, CertificateStore, Tunnel};
 use hoist_engine::{Endpoint, Engine};
 use hoist_hosts::Host;
@@ -73,9 +74,5 @@ pub(crate) async fn api_answers(host: &Host, settings: &BootstrapSettings) -> bo
 }
 
 pub(crate) fn new_engine(host: &Host, endpoint: &Endpoint) -> Result<Engine, BootstrapError> {
-    Engine::new(host.name.clone(), endpoint).map_err(|source| BootstrapError::Engine {
-        host: host.name.clone(),
-        action: "connecting".to_string(),
-        source: Box::new(source),
-    })
+    Engine::new(host.name.clone(), endpoint).map_err(during(&host.name, "connecting"))
 }

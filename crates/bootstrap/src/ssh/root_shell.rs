@@ -29,16 +29,16 @@ pub struct RootShell {
 impl SshSession {
     /// Starts a shell as root. `step` names its purpose in errors.
     pub async fn root_shell(self, step: &'static str) -> Result<RootShell, BootstrapError> {
-        let master = (self.master()).map_err(|error| failed(&self, step, cause_chain(&error)))?;
+        let master = (self.master()).map_err(|error| self.failed(step, cause_chain(&error)))?;
         let mut command = Arc::clone(&master.session).arc_command("sh");
         command.args(["-c", BECOME_ROOT]);
         command
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::null());
-        let mut process = (command.spawn().await).map_err(|error| failed(&self, step, cause_chain(&error)))?;
+        let mut process = (command.spawn().await).map_err(|error| self.failed(step, cause_chain(&error)))?;
         let (Some(input), Some(output)) = (process.stdin().take(), process.stdout().take()) else {
-            return Err(failed(&self, step, "the shell has no input".to_owned()));
+            return Err(self.failed(step, "the shell has no input"));
         };
         let mut shell = RootShell {
             input,
@@ -65,7 +65,7 @@ impl RootShell {
     /// Sends text to the shell, or to the program that has replaced it. Returns the lines before the
     /// next one that has only a full stop.
     pub async fn ask(&mut self, request: &str) -> Result<Vec<String>, BootstrapError> {
-        let lost = |error: std::io::Error| failed(&self.session, self.step, cause_chain(&error));
+        let lost = |error: std::io::Error| self.session.failed(self.step, cause_chain(&error));
         self.input.write_all(request.as_bytes()).await.map_err(lost)?;
         let mut output = (&mut self.output).take(LONGEST_ANSWER);
         let (mut lines, mut line) = (Vec::new(), Vec::new());
@@ -76,16 +76,7 @@ impl RootShell {
             }
             line.clear();
         }
-        let reason = "the shell of root has ended; `sudo` may ask for a password".to_owned();
-        Err(failed(&self.session, self.step, reason))
-    }
-}
-
-fn failed(session: &SshSession, step: &'static str, reason: String) -> BootstrapError {
-    BootstrapError::Step {
-        host: session.host().to_owned(),
-        step,
-        reason,
-        output: Vec::new(),
+        let reason = "the shell of root has ended; `sudo` may ask for a password";
+        Err(self.session.failed(self.step, reason))
     }
 }

@@ -77,6 +77,16 @@ impl ScriptOutput {
             .map(ToString::to_string)
             .collect()
     }
+
+    /// Returns the error of the step that ran the script, with the end of its output.
+    pub(crate) fn failure(&self, host: &str, step: &'static str, reason: impl Into<String>) -> BootstrapError {
+        BootstrapError::Step {
+            host: host.to_owned(),
+            step,
+            reason: reason.into(),
+            output: self.last_lines(20),
+        }
+    }
 }
 
 impl SshSession {
@@ -205,12 +215,7 @@ impl SshSession {
         let output = self.run_as_root(step, script).await?;
         match output.success() {
             true => Ok(output),
-            false => Err(BootstrapError::Step {
-                host: self.host.clone(),
-                step,
-                reason: output.stderr.trim().to_owned(),
-                output: output.last_lines(20),
-            }),
+            false => Err(output.failure(&self.host, step, output.stderr.trim())),
         }
     }
 
@@ -221,18 +226,17 @@ impl SshSession {
         script: &str,
         variables: &[(&str, &str)],
     ) -> Result<ScriptOutput, BootstrapError> {
-        let script = with_variables(script, variables).map_err(|error| BootstrapError::Step {
-            host: self.host.clone(),
-            step,
-            reason: error.to_string(),
-            output: Vec::new(),
-        })?;
+        let script = with_variables(script, variables).map_err(|error| self.failed(step, error))?;
         self.run_as_root_to_success(step, &script).await
     }
 
     /// Returns the host's name.
     pub(crate) fn host(&self) -> &str {
         &self.host
+    }
+
+    pub(crate) fn failed(&self, step: &'static str, reason: impl std::fmt::Display) -> BootstrapError {
+        BootstrapError::step(&self.host, step, reason)
     }
 
     /// Returns the master process, which a simulated host does not have.
@@ -261,11 +265,8 @@ impl SshSession {
         step: &'static str,
         script: &str,
     ) -> Result<ScriptOutput, BootstrapError> {
-        let lost = |error: &dyn std::error::Error| BootstrapError::Step {
-            host: self.host.clone(),
-            step,
-            reason: format!("the SSH connection was lost: {}", cause_chain(error)),
-            output: Vec::new(),
+        let lost = |error: &dyn std::error::Error| {
+            self.failed(step, format!("the SSH connection was lost: {}", cause_chain(error)))
         };
         let _permit = self.connection.permits.acquire().await.map_err(|error| lost(&error))?;
         let master = match &self.connection.transport {

@@ -37,12 +37,7 @@ impl Tunnel {
 impl SshSession {
     /// Forwards the engine's socket. The login user must be root or a member of the group `docker`.
     pub async fn forward_docker_socket(self) -> Result<Tunnel, BootstrapError> {
-        let failed = |error: openssh::Error| BootstrapError::Step {
-            host: self.host().to_string(),
-            step: FORWARDING,
-            reason: cause_chain(&error),
-            output: Vec::new(),
-        };
+        let failed = |error: openssh::Error| self.failed(FORWARDING, cause_chain(&error));
         let master = self.master().map_err(failed)?;
         let socket = master.directory.join(Endpoint::FORWARDED_SOCKET);
         // OpenSSH accepts a second request for the same forwarding.

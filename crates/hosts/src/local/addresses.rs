@@ -110,10 +110,6 @@ impl Addresses {
 }
 
 fn no_address(engine: &Engine, network: &PoolNetwork) -> EngineError {
-    EngineError::Call {
-        engine: engine.name.clone(),
-        action: format!("allocate an address on network `{}`", network.name),
-        status: None,
-        message: format!("no free address in {}", network.subnet),
-    }
+    let action = format!("allocate an address on network `{}`", network.name);
+    super::call_failed(engine, &action, &format!("no free address in {}", network.subnet))
 }

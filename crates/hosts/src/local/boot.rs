@@ -90,12 +90,7 @@ pub async fn read_file(engine: &Engine, container: &str, path: &str) -> Result<S
     };
     let archive = archive.concat();
     let mut text = String::new();
-    let unreadable = |error: std::io::Error| EngineError::Call {
-        engine: engine.name.clone(),
-        action: format!("read `/{path}`"),
-        status: None,
-        message: error.to_string(),
-    };
+    let unreadable = |error: std::io::Error| super::call_failed(engine, &format!("read `/{path}`"), &error.to_string());
     let mut archive = tar::Archive::new(archive.as_slice());
     for entry in archive.entries().map_err(unreadable)? {
         entry

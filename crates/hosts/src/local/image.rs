@@ -171,13 +171,7 @@ fn image_name(inputs: ImageInputs<'_>, base_id: &str) -> String {
         digest.update(part.len().to_le_bytes());
         digest.update(part);
     }
-    let hex: String = digest
-        .finalize()
-        .iter()
-        .take(8)
-        .map(|byte| format!("{byte:02x}"))
-        .collect();
-    format!("{REPOSITORY}:{hex}")
+    format!("{REPOSITORY}:{}", hex::encode(&digest.finalize()[..8]))
 }
 
 async fn build(engine: &Engine, name: &str, inputs: ImageInputs<'_>) -> Result<String, EngineError> {

@@ -6,6 +6,7 @@ use std::process::Command;
 
 use crate::HostError;
 use crate::key_pair::{KeyPair, PROGRAM, run, without_comment};
+use crate::records::unless_missing;
 
 pub(super) const CLIENT_KEY: &str = "id_ed25519";
 
@@ -69,16 +70,11 @@ pub async fn write_client_key(file: &Path, pair: &KeyPair) -> Result<ClientKey, 
 /// Removes the pool's client key. A missing key is no error.
 pub fn remove_client_key(file: &Path) -> Result<(), HostError> {
     for path in [file.to_owned(), file.with_extension("pub")] {
-        match std::fs::remove_file(&path) {
-            Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
-                return Err(HostError::State {
-                    action: "removing",
-                    path,
-                    source,
-                });
-            }
-            _ => {}
-        }
+        unless_missing(std::fs::remove_file(&path)).map_err(|source| HostError::State {
+            action: "removing",
+            path,
+            source,
+        })?;
     }
     Ok(())
 }

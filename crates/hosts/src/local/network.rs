@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 
+use hoist_engine::error::unless_missing;
 use hoist_engine::labels::POOL;
 use hoist_engine::models::{Ipam, IpamConfig, NetworkCreateRequest};
 use hoist_engine::{Engine, EngineError};
 
 use super::subnets::{Ipv4Subnet, free_subnet, routes};
+use super::{call_failed, label};
 
 /// How many subnets to try if the engine refuses some that seem free.
 const TRIES: usize = 16;
@@ -28,14 +30,10 @@ pub(super) fn name(pool: &str) -> String {
     format!("hoist-{pool}")
 }
 
-fn label(pool: &str) -> String {
-    format!("{POOL}={pool}")
-}
-
 /// Finds the pool's network. If parallel runs have created several, the oldest one counts.
 pub async fn find(engine: &Engine, pool: &str) -> Result<Option<PoolNetwork>, EngineError> {
     let mut found = Vec::new();
-    for listed in engine.networks(&[&label(pool)]).await? {
+    for listed in engine.networks(&[&label(POOL, pool)]).await? {
         if listed.name != name(pool) {
             continue;
         }
@@ -78,12 +76,11 @@ pub async fn create(
             Err(error) => return Err(error),
         }
     }
-    Err(EngineError::Call {
-        engine: engine.name.clone(),
-        action: format!("create network `{}`", name(pool)),
-        status: None,
-        message: "every subnet for local hosts is in use".into(),
-    })
+    Err(not_created(engine, pool, "every subnet for local hosts is in use"))
+}
+
+fn not_created(engine: &Engine, pool: &str, reason: &str) -> EngineError {
+    call_failed(engine, &format!("create network `{}`", name(pool)), reason)
 }
 
 fn request(pool: &str, subnet: Ipv4Subnet, record: &str) -> NetworkCreateRequest {
@@ -112,12 +109,9 @@ fn request(pool: &str, subnet: Ipv4Subnet, record: &str) -> NetworkCreateRequest
 /// Keeps only the oldest network of the pool. Engines before 25 allow two networks with the same
 /// name, so the later of two parallel runs removes its own.
 async fn keep_the_oldest(engine: &Engine, pool: &str, own: String) -> Result<PoolNetwork, EngineError> {
-    let oldest = find(engine, pool).await?.ok_or_else(|| EngineError::Call {
-        engine: engine.name.clone(),
-        action: format!("create network `{}`", name(pool)),
-        status: None,
-        message: "the new network no longer exists".into(),
-    })?;
+    let oldest = find(engine, pool)
+        .await?
+        .ok_or_else(|| not_created(engine, pool, "the new network no longer exists"))?;
     if oldest.id != own {
         engine.remove_network(&own).await?;
     }
@@ -148,12 +142,9 @@ fn subnets(ipam: Option<Ipam>) -> impl Iterator<Item = Ipv4Subnet> {
 
 /// Removes every network of the pool. If there is none, this is no error.
 pub async fn remove(engine: &Engine, pool: &str) -> Result<(), EngineError> {
-    let labelled = engine.networks(&[&label(pool)]).await?;
+    let labelled = engine.networks(&[&label(POOL, pool)]).await?;
     for network in labelled.iter().filter(|network| network.name == name(pool)) {
-        match engine.remove_network(&network.id).await {
-            Err(error) if !error.is_not_found() => return Err(error),
-            _ => {}
-        }
+        unless_missing(engine.remove_network(&network.id).await)?;
     }
     Ok(())
 }

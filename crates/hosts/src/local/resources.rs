@@ -2,24 +2,20 @@
 //! and host image.
 
 use std::net::Ipv4Addr;
-use std::path::Path;
 
 use super::subnets::{Ipv4Subnet, free_subnet};
-use super::{image, keys, network, pool_failed};
+use super::{LocalProvider, keys, network, pool_failed};
 use crate::{HostChanges, HostError, ResourceAction, ResourceChange};
 use hoist_compose::model::{GroupProvider, LocalHosts};
-use hoist_engine::Engine;
 
 /// Returns the missing resources for new local hosts. The result is empty if there are no such
 /// hosts.
 pub async fn missing(
-    engine: &Engine,
-    images: &image::HostImages,
-    state: &Path,
+    provider: &LocalProvider,
     pool: &str,
     hosts: &HostChanges,
-    shared: Option<Ipv4Addr>,
 ) -> Result<Vec<ResourceChange>, HostError> {
+    let engine = &provider.engine;
     let mut bases: Vec<&LocalHosts> = Vec::new();
     for request in hosts.create.iter().chain(&hosts.replace) {
         if let GroupProvider::Local(settings) = &request.settings
@@ -44,12 +40,12 @@ pub async fn missing(
     };
     let check_failed = |source| pool_failed(pool, "checking the shared resources of local hosts", source);
     if network::find(engine, pool).await.map_err(check_failed)?.is_none() {
-        if let Some(address) = shared {
+        if let Some(address) = provider.addresses.shared {
             check_shared(address, &network::used_subnets(engine).await.map_err(check_failed)?)?;
         }
         add("network", network::name(pool), "missing");
     }
-    if !keys::client_key_file(state, pool).exists() {
+    if !keys::client_key_file(&provider.state, pool).exists() {
         add(
             "key",
             format!("pools/{pool}/{}", keys::CLIENT_KEY),
@@ -57,7 +53,7 @@ pub async fn missing(
         );
     }
     for base in bases {
-        if images.is_missing(engine, base).await.map_err(check_failed)? {
+        if provider.images.is_missing(engine, base).await.map_err(check_failed)? {
             add("host image", format!("from {}", base.image), "not built yet");
         }
     }

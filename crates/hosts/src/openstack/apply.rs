@@ -135,12 +135,9 @@ async fn one(creator: &ResourceCreator, change: &CloudChange, known: &mut Refere
         id(&created, &format!("create {} `{name}`", kind.words)).map(|id| Some(id.to_owned()))
     };
     let by_name = ("name", name.clone());
-    let deletion = |path| {
-        CloudRequest::delete(
-            CloudService::Compute,
-            path,
-            format!("remove {} `{name}`", change.shown().kind),
-        )
+    let delete = |path: String| {
+        let action = format!("remove {} `{name}`", change.shown().kind);
+        creator.session.delete(CloudService::Compute, path, action)
     };
     match &change.action {
         CloudAction::CreateNetwork => {
@@ -169,15 +166,7 @@ async fn one(creator: &ResourceCreator, change: &CloudChange, known: &mut Refere
         CloudAction::CreateSecurityGroup => {
             known.security_group = create(SECURITY_GROUP, json!({"name": name}), by_name).await?
         }
-        CloudAction::OpenPort(rule) => {
-            open(
-                creator,
-                &creator.pool,
-                known.security_group.as_deref().unwrap_or_default(),
-                rule,
-            )
-            .await?
-        }
+        CloudAction::OpenPort(rule) => open(creator, known.security_group.as_deref().unwrap_or_default(), rule).await?,
         CloudAction::ImportKey { public_key } => import_key(creator, name, public_key).await?,
         CloudAction::CreateServerGroup { group, policy } => {
             let id = server_group(creator, name, policy).await?;
@@ -185,13 +174,8 @@ async fn one(creator: &ResourceCreator, change: &CloudChange, known: &mut Refere
         }
         CloudAction::Update { kind, id, fields } => creator.update(*kind, id, name, fields).await?,
         CloudAction::Remove { kind, id } => creator.remove(*kind, id).await?,
-        CloudAction::RemoveKeypair => creator.session.remove(&deletion(format!("os-keypairs/{name}"))).await?,
-        CloudAction::RemoveServerGroup { id } => {
-            creator
-                .session
-                .remove(&deletion(format!("os-server-groups/{id}")))
-                .await?
-        }
+        CloudAction::RemoveKeypair => delete(format!("os-keypairs/{name}")).await?,
+        CloudAction::RemoveServerGroup { id } => delete(format!("os-server-groups/{id}")).await?,
         CloudAction::OfHost { host, action } => of_host(creator, host, action, known).await?,
     }
     Ok(())
@@ -215,10 +199,8 @@ async fn of_host(
             let mut body = port_body(wanted, known);
             body.extend(found_by.clone().map(|(key, value)| (key.to_owned(), value.into())));
             let created = creator.create(PORT, &name, body, &found_by).await?;
-            let created = serde_json::from_value(created).map_err(|error| CloudError::Answer {
-                action: format!("create port `{name}`"),
-                reason: error.to_string(),
-            })?;
+            let created = serde_json::from_value(created)
+                .map_err(|error| CloudError::answer(&format!("create port `{name}`"), error))?;
             known.ports.insert(host.to_owned(), created);
         }
         HostAction::UpdatePort(wanted) => {
@@ -260,11 +242,7 @@ async fn of_host(
             for key in remove {
                 creator
                     .session
-                    .remove(&CloudRequest::delete(
-                        CloudService::Compute,
-                        format!("{path}/{key}"),
-                        action.clone(),
-                    ))
+                    .delete(CloudService::Compute, format!("{path}/{key}"), action.clone())
                     .await?;
             }
             // Setting the same values twice does no harm, so a call without an answer is repeated.
@@ -336,10 +314,10 @@ async fn connect_router(creator: &ResourceCreator, name: &str, known: &Reference
     }
 }
 
-pub async fn open(creator: &ResourceCreator, pool: &str, group: &str, rule: &TrafficRule) -> Result<(), CloudError> {
+pub async fn open(creator: &ResourceCreator, group: &str, rule: &TrafficRule) -> Result<(), CloudError> {
     let description = match &rule.project {
-        None => mark::of_pool(pool),
-        Some(project) => mark::of_project(pool, project),
+        None => mark::of_pool(&creator.pool),
+        Some(project) => mark::of_project(&creator.pool, project),
     };
     let mut body = fields(json!({
         "security_group_id": group, "direction": "ingress", "ethertype": rule.ether_type,

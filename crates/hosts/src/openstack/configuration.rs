@@ -251,11 +251,7 @@ impl CloudInputs {
             Some(rest) => self.home().join(rest),
             None => self.directory.join(file),
         };
-        std::fs::read_to_string(&path).map_err(|source| CloudError::File {
-            action: "reading the `cacert` file",
-            path,
-            source,
-        })
+        std::fs::read_to_string(&path).map_err(|source| CloudError::file("reading the `cacert` file", &path, source))
     }
 }
 

@@ -105,7 +105,7 @@ impl CloudZone<'_> {
                         .create(&CloudRequest::post(Dns, &self.path, body, action), find)
                         .await?;
                 }
-                (Some(path), true) => self.session.remove(&CloudRequest::delete(Dns, path, action)).await?,
+                (Some(path), true) => self.session.delete(Dns, path, action).await?,
                 (Some(path), false) => drop(
                     self.session
                         .call(&CloudRequest::put(Dns, path, json!({"records": all}), action))

@@ -97,6 +97,21 @@ pub(super) fn seconds(waited: &Duration) -> String {
 }
 
 impl CloudError {
+    pub(super) fn answer(action: &str, reason: impl std::fmt::Display) -> CloudError {
+        CloudError::Answer {
+            action: action.to_owned(),
+            reason: reason.to_string(),
+        }
+    }
+
+    pub(super) fn file(action: &'static str, path: &std::path::Path, source: std::io::Error) -> CloudError {
+        CloudError::File {
+            action,
+            path: path.to_owned(),
+            source,
+        }
+    }
+
     pub(super) fn fixed(key: &'static str, old: &str, new: &str) -> CloudError {
         CloudError::Fixed {
             key,

@@ -209,10 +209,10 @@ impl Glance {
         let request = CloudRequest::get(CloudService::Image, format!("images/{id}"), "read the stored image");
         match sent.contains(&parse(self.session.call(&request).await?)?.checksum()?) {
             true => Ok(()),
-            false => Err(CloudError::Answer {
-                action: data::UPLOAD.to_owned(),
-                reason: "its checksum is not that of the sent data".to_owned(),
-            }),
+            false => Err(CloudError::answer(
+                data::UPLOAD,
+                "its checksum is not that of the sent data",
+            )),
         }
     }
 
@@ -233,10 +233,7 @@ fn delete(id: &str) -> CloudRequest {
 }
 
 fn parse(image: serde_json::Value) -> Result<GlanceImage, CloudError> {
-    serde_json::from_value(image).map_err(|error| CloudError::Answer {
-        action: "read an image".to_owned(),
-        reason: error.to_string(),
-    })
+    serde_json::from_value(image).map_err(|error| CloudError::answer("read an image", error))
 }
 
 /// Returns the newest archive. Those of the own project come first, so that another project cannot

@@ -89,11 +89,8 @@ pub async fn find(session: &CloudSession, cloud_spec: &CloudSpec, group: &str) -
     Ok(GroupInputs {
         volume_size: volume_size(settings, &image, &flavor, group)?.filter(|_| has_cinder),
         image: image["id"].as_str().map(str::to_owned),
-        flavor: text(&flavor, "id"),
-        size: serde_json::from_value(flavor).map_err(|error| CloudError::Answer {
-            action: "list flavors".into(),
-            reason: error.to_string(),
-        })?,
+        flavor: text(&flavor, "id").to_owned(),
+        size: serde_json::from_value(flavor).map_err(|error| CloudError::answer("list flavors", error))?,
         user,
         user_data,
     })
@@ -108,11 +105,9 @@ pub fn read_user_data(settings: &Openstack) -> Result<Option<Vec<u8>>, CloudErro
     let Some(path) = &settings.user_data else {
         return Ok(None);
     };
-    std::fs::read(path).map(Some).map_err(|source| CloudError::File {
-        action: "reading the `user_data` file",
-        path: path.clone(),
-        source,
-    })
+    std::fs::read(path)
+        .map(Some)
+        .map_err(|source| CloudError::file("reading the `user_data` file", path, source))
 }
 
 /// Returns the user data of one server of a group, encoded for Nova.
@@ -136,12 +131,11 @@ pub fn encode_user_data(group: &str, identity: ServerIdentity<'_>, users: Option
 pub async fn volume_type(session: &CloudSession, wanted: &str) -> Result<String, CloudError> {
     let request = CloudRequest::get(CloudService::Volume, "types", "list volume types");
     let all = session.list(&request, "volume_types").await?;
-    let all: Vec<_> = all.iter().map(|kind| (text(kind, "id"), text(kind, "name"))).collect();
     let wanted = CloudName {
         text: wanted.to_owned(),
         by: NamedBy::Either,
     };
-    Ok(named(&all, &wanted, "volume type", |(id, name)| (id, name))?.1.clone())
+    Ok(text(named(&all, &wanted, "volume type", id_and_name)?, "name").to_owned())
 }
 
 /// Returns the available zones of a service; none if it does not tell them.
@@ -154,7 +148,7 @@ pub async fn zones(session: &CloudSession, service: CloudService) -> Result<Vec<
     let answer = session.call_if_offered(&request).await?;
     let all = answer["availabilityZoneInfo"].as_array().into_iter().flatten();
     let available = all.filter(|zone| zone["zoneState"]["available"] == true);
-    Ok(available.map(|zone| text(zone, "zoneName")).collect())
+    Ok(available.map(|zone| text(zone, "zoneName").to_owned()).collect())
 }
 
 /// Fails if the cloud lacks a zone of a group.
@@ -194,8 +188,12 @@ fn missing(group: &str, key: &str) -> CloudError {
     }
 }
 
-fn text(value: &Value, key: &str) -> String {
-    value[key].as_str().unwrap_or_default().to_owned()
+pub fn text<'a>(value: &'a Value, key: &str) -> &'a str {
+    value[key].as_str().unwrap_or_default()
+}
+
+fn id_and_name(value: &Value) -> (&str, &str) {
+    (text(value, "id"), text(value, "name"))
 }
 
 async fn image(session: &CloudSession, wanted: &CloudName) -> Result<Value, CloudError> {
@@ -207,7 +205,7 @@ async fn image(session: &CloudSession, wanted: &CloudName) -> Result<Value, Clou
         wanted.text.clone()
     };
     let of_name = CloudRequest::get(CloudService::Image, "images", action.clone()).query("name", name);
-    let ids = |images: &[Value]| Vec::from_iter(images.iter().map(|image| text(image, "id")));
+    let ids = |images: &[Value]| Vec::from_iter(images.iter().map(|image| text(image, "id").to_owned()));
     if wanted.by != NamedBy::Id {
         let mut found = session.list(&of_name, "images").await?;
         found.retain(|image| image["status"] == "active");
@@ -248,7 +246,7 @@ async fn image(session: &CloudSession, wanted: &CloudName) -> Result<Value, Clou
     Err(CloudError::Missing {
         kind: "image",
         name: wanted.text.clone(),
-        known: all.iter().map(|image| text(image, "name")).collect(),
+        known: all.iter().map(|image| text(image, "name").to_owned()).collect(),
     })
 }
 
@@ -259,10 +257,7 @@ async fn flavor(session: &CloudSession, wanted: &CloudName) -> Result<Value, Clo
         format!("find flavor `{wanted}`"),
     );
     let all = session.list(&request, "flavors").await?;
-    let key = |flavor: &Value| (text(flavor, "id"), text(flavor, "name"));
-    let names: Vec<(String, String)> = all.iter().map(key).collect();
-    let found = named(&names, wanted, "flavor", |(id, name)| (id, name))?;
-    Ok(all[names.iter().position(|other| std::ptr::eq(other, found)).unwrap_or(0)].clone())
+    named(&all, wanted, "flavor", id_and_name).cloned()
 }
 
 /// Returns whether the text is a UUID: groups of 8, 4, 4, 4 and 12 hexadecimal digits.
@@ -293,7 +288,7 @@ pub fn usual_user(image: &Value) -> Option<String> {
     {
         return Some(user.to_owned());
     }
-    let description = [text(image, "os_distro"), text(image, "name")].map(|text| text.to_lowercase());
+    let description = [text(image, "os_distro"), text(image, "name")].map(str::to_lowercase);
     let known = |description: &String| {
         USERS
             .iter()

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::login_key::identity_file;
 use super::observed::Server;
-use super::request::{CloudRequest, CloudService};
+use super::request::CloudRequest;
 use super::{OpenstackProvider, mark, server_settings};
 use crate::{Host, HostKey, Login, ProviderKind};
 use hoist_compose::model::{Bastion, ZONE_LABEL};
@@ -77,11 +77,8 @@ impl OpenstackProvider {
 
     /// Returns the last lines of a server's console; none if the cloud does not show them.
     pub async fn console(&self, host: &Host) -> Vec<String> {
-        let (path, body) = (
-            format!("servers/{}/action", host.id),
-            json!({"os-getConsoleOutput": {"length": CONSOLE_LINES}}),
-        );
-        let request = CloudRequest::post(CloudService::Compute, path, body, "read the console");
+        let body = json!({"os-getConsoleOutput": {"length": CONSOLE_LINES}});
+        let request = CloudRequest::server_action(&host.id, body, "read the console");
         let answer = async { self.creator().await?.session.call(&request).await };
         let answer = answer.await.logged().unwrap_or_default();
         let lines = answer["output"].as_str().unwrap_or_default().lines().map(str::trim_end);

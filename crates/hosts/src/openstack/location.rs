@@ -72,10 +72,7 @@ impl LocationRecord {
         if fs::read_to_string(self.file()).unwrap_or_default() == location {
             return Ok(());
         }
-        hoist_base::private_file::write(&self.file(), location).map_err(|source| CloudError::File {
-            action: "writing",
-            path: self.file(),
-            source,
-        })
+        hoist_base::private_file::write(&self.file(), location)
+            .map_err(|source| CloudError::file("writing", &self.file(), source))
     }
 }

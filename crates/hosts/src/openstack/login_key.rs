@@ -60,11 +60,7 @@ pub fn login_key(settings: &Openstack, pool: &str, home: &Path) -> Result<LoginK
                     .into(),
         })?,
     };
-    let text = std::fs::read_to_string(&file).map_err(|source| CloudError::File {
-        action: "reading",
-        path: file.clone(),
-        source,
-    })?;
+    let text = std::fs::read_to_string(&file).map_err(|source| CloudError::file("reading", &file, source))?;
     let public = text
         .lines()
         .find(|line| !line.trim().is_empty())

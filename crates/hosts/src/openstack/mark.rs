@@ -110,11 +110,7 @@ pub fn keypair(pool: &str, public_key: &str) -> String {
 
 /// Returns the first eight hexadecimal digits of the SHA-256 digest.
 pub fn short_digest(content: impl AsRef<[u8]>) -> String {
-    Sha256::digest(content)
-        .iter()
-        .take(4)
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    hex::encode(&Sha256::digest(content)[..4])
 }
 
 /// Returns whether Hoist imported the keypair for this pool.

@@ -5,7 +5,6 @@
 use std::collections::BTreeMap;
 
 use serde::Deserialize;
-use serde_json::Value;
 
 use super::mark::{self, Marked};
 
@@ -338,11 +337,6 @@ impl Server {
         let other = if version == 6 { 4 } else { 6 };
         self.address(false, version).or_else(|| self.address(false, other))
     }
-}
-
-/// Parses each item of a list. Fails if an item lacks a field that every version of the API has.
-pub fn read<T: for<'a> Deserialize<'a>>(items: Vec<Value>) -> Result<Vec<T>, serde_json::Error> {
-    items.into_iter().map(serde_json::from_value).collect()
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use serde_json::Value;
 use super::caller::Caller;
 use super::configuration::CloudInputs;
 use super::error::CloudError;
-use super::group_inputs::usual_user;
+use super::group_inputs::{text, usual_user};
 use super::login_key::login_key;
 use super::request::{CloudRequest, CloudService};
 use super::session::CloudSession;
@@ -190,10 +190,6 @@ fn offer(resource: &Value, all: &[Value]) -> Offer {
 
 fn is_external(network: &Value) -> bool {
     network["router:external"] == true
-}
-
-fn text<'a>(resource: &'a Value, key: &str) -> &'a str {
-    resource[key].as_str().unwrap_or_default()
 }
 
 fn number(resource: &Value, key: &str) -> u64 {

@@ -37,11 +37,7 @@ impl Ownership {
     }
 
     fn written(&self, outcome: io::Result<()>) -> Result<(), CloudError> {
-        outcome.map_err(|source| CloudError::File {
-            action: "writing",
-            path: self.records.folder.clone(),
-            source,
-        })
+        outcome.map_err(|source| CloudError::file("writing", &self.records.folder, source))
     }
 
     /// Records a server that is about to be requested.

@@ -13,11 +13,10 @@ use super::cloud_spec::CloudSpec;
 use super::error::CloudError;
 use super::lookup::{host_of_address, is_used_elsewhere, ports_of};
 use super::observed::{NeutronFloatingIp, ObservedCloud, Tagged};
-use super::request::{CloudRequest, CloudService};
+use super::request::CloudRequest;
 use super::resource_creator::{
     FLOATING_IP, NETWORK, NeutronType, PORT, ROUTER, ResourceCreator, SECURITY_GROUP, SUBNET,
 };
-use super::watch::ServerPoller;
 use super::{OpenstackProvider, balancer, mark, servers, survey};
 use crate::resources::NO_HOSTS;
 use crate::{Host, OnChange, ResourceChange};
@@ -30,13 +29,8 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 /// # Errors
 ///
 /// The cloud refuses a call or does not answer, or the server remains after the time limit.
-pub async fn host(
-    creator: &ResourceCreator,
-    watch: &ServerPoller,
-    cloud_spec: &CloudSpec,
-    host: &Host,
-) -> Result<(), CloudError> {
-    servers::delete(creator, watch, &host.name, &host.id, TIMEOUT).await?;
+pub async fn host(creator: &ResourceCreator, cloud_spec: &CloudSpec, host: &Host) -> Result<(), CloudError> {
+    servers::delete(creator, &host.name, &host.id, TIMEOUT).await?;
     let observed = survey::resources(&creator.session, Vec::new()).await?;
     let ports = ports_of(&observed, &creator.pool, &host.name);
     let is_own = |address: &&NeutronFloatingIp| {
@@ -59,16 +53,13 @@ pub async fn host(
 /// # Errors
 ///
 /// Same as [`host`].
-pub async fn server(creator: &ResourceCreator, watch: &ServerPoller, host: &Host) -> Result<(), CloudError> {
+pub async fn server(creator: &ResourceCreator, host: &Host) -> Result<(), CloudError> {
     // In a cloud that can restore deleted servers, only a forced deletion frees the port.
-    let (path, action) = (
-        format!("servers/{}/action", host.id),
-        format!("remove the server of host `{}`", host.name),
-    );
-    let request = CloudRequest::post(CloudService::Compute, path, json!({"forceDelete": null}), action);
+    let action = format!("remove the server of host `{}`", host.name);
+    let request = CloudRequest::server_action(&host.id, json!({"forceDelete": null}), action);
     match creator.session.call(&request).await {
-        Ok(_) => servers::gone(creator, watch, &host.name, TIMEOUT).await,
-        Err(_) => servers::delete(creator, watch, &host.name, &host.id, TIMEOUT).await,
+        Ok(_) => servers::gone(creator, &host.name, TIMEOUT).await,
+        Err(_) => servers::delete(creator, &host.name, &host.id, TIMEOUT).await,
     }
 }
 
@@ -78,7 +69,7 @@ impl OpenstackProvider {
         let creator = self.creator().await?;
         for server in survey::servers(creator).await? {
             let host = server.recorded(mark::HOST).unwrap_or(&server.name);
-            servers::delete(creator, &self.watch, host, &server.id, TIMEOUT).await?;
+            servers::delete(creator, host, &server.id, TIMEOUT).await?;
             done(ResourceChange::removed_with_pool("server", &server.name));
         }
         let observed = survey::resources(&creator.session, Vec::new()).await?;

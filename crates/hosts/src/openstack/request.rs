@@ -131,6 +131,10 @@ impl CloudRequest {
         CloudRequest::new(service, Method::DELETE, path, action)
     }
 
+    pub fn server_action(server: &str, body: Value, action: impl Into<String>) -> CloudRequest {
+        CloudRequest::post(CloudService::Compute, format!("servers/{server}/action"), body, action)
+    }
+
     pub fn query(mut self, key: &'static str, value: impl Into<String>) -> CloudRequest {
         self.query.push((key, value.into()));
         self

@@ -13,6 +13,7 @@ use super::observed::Tagged;
 use super::ownership::Ownership;
 use super::request::{CloudRequest, CloudService};
 use super::session::CloudSession;
+use super::watch::LastServers;
 
 /// A resource type of Neutron: its keys in JSON bodies for one resource and for lists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -48,6 +49,7 @@ pub struct ResourceCreator {
     pub session: CloudSession,
     pub pool: String,
     pub ownership: Ownership,
+    pub last_servers: LastServers,
     /// Neutron has refused a tag. Tags are an extension, and Hoist does not depend on them.
     lacks_tags: AtomicBool,
 }
@@ -58,6 +60,7 @@ impl ResourceCreator {
             session,
             pool: pool.to_owned(),
             ownership,
+            last_servers: LastServers::default(),
             lacks_tags: AtomicBool::new(false),
         }
     }
@@ -181,12 +184,10 @@ impl ResourceCreator {
     ///
     /// The cloud refuses the call. If the resource is still in use, the call is retried first.
     pub async fn remove(&self, kind: NeutronType, id: &str) -> Result<(), CloudError> {
-        let request = CloudRequest::delete(
-            CloudService::Network,
-            format!("{}/{id}", kind.path),
-            format!("remove {} {id}", kind.words),
-        );
-        self.session.remove(&request).await
+        let action = format!("remove {} {id}", kind.words);
+        self.session
+            .delete(CloudService::Network, format!("{}/{id}", kind.path), action)
+            .await
     }
 }
 
@@ -205,10 +206,9 @@ fn inner(mut created: Value, kind: NeutronType) -> Value {
 ///
 /// [`CloudError::Answer`] if there is none.
 pub fn id<'a>(created: &'a Value, action: &str) -> Result<&'a str, CloudError> {
-    created["id"].as_str().ok_or_else(|| CloudError::Answer {
-        action: action.to_owned(),
-        reason: "missing field `id`".into(),
-    })
+    created["id"]
+        .as_str()
+        .ok_or_else(|| CloudError::answer(action, "missing field `id`"))
 }
 
 /// Returns the fields of a JSON object.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::error::CloudError;
 use super::mark;
@@ -12,7 +12,6 @@ use super::request::{CloudRequest, CloudService, TYPED_BOOT_VOLUME};
 use super::resource_creator::ResourceCreator;
 use super::server_body::{ServerInputs, body};
 use super::survey;
-use super::watch::ServerPoller;
 use crate::key_pair::KeyPair;
 use crate::{CreateProgress, HostRequest, OnProviderProgress};
 
@@ -24,26 +23,23 @@ use crate::{CreateProgress, HostRequest, OnProviderProgress};
 pub async fn create(
     creator: &ResourceCreator,
     server_inputs: &ServerInputs,
-    watch: &ServerPoller,
     request: &HostRequest,
     progress: OnProviderProgress<'_>,
 ) -> Result<Server, CloudError> {
     let cloud_spec = &server_inputs.cloud_spec.groups[&request.group];
     let host = request.name.as_str();
-    let mut existing = watch.server(creator, host).await?;
+    let mut existing = creator.server(host).await?;
     if existing.as_ref().is_some_and(Server::is_stopping) {
         let has_stopped =
             |server: Option<&Server>| (!server.is_some_and(Server::is_stopping)).then(|| Ok(server.cloned()));
-        existing = watch
-            .until(creator, host, "stop", cloud_spec.timeout, has_stopped)
-            .await?;
+        existing = creator.wait_for(host, "stop", cloud_spec.timeout, has_stopped).await?;
     }
     if existing.as_ref().is_none_or(Server::never_started) {
         progress(CreateProgress::Creating);
     }
     match existing {
         Some(server) if server.never_started() || server.is_leaving() => {
-            delete(creator, watch, host, &server.id, cloud_spec.timeout).await?;
+            delete(creator, host, &server.id, cloud_spec.timeout).await?;
             ask(creator, server_inputs, request).await?;
         }
         Some(server) => start(creator, &server).await?,
@@ -51,8 +47,8 @@ pub async fn create(
     }
     progress(CreateProgress::Booting);
     let wanted = server_inputs.references.floating.contains(host);
-    watch
-        .until(creator, host, "start", cloud_spec.timeout, |server| {
+    creator
+        .wait_for(host, "start", cloud_spec.timeout, |server| {
             let server = server?;
             match server.status.as_str() {
                 // Nova reports a new floating IP slightly later than it becomes usable.
@@ -87,33 +83,25 @@ async fn start(creator: &ResourceCreator, server: &Server) -> Result<(), CloudEr
 /// # Errors
 ///
 /// [`CloudError::NeverActive`] if Nova cannot confirm that, as when its machine is out of reach.
-pub async fn stop(
-    creator: &ResourceCreator,
-    watch: &ServerPoller,
-    host: &str,
-    within: Duration,
-) -> Result<(), CloudError> {
+pub async fn stop(creator: &ResourceCreator, host: &str, within: Duration) -> Result<(), CloudError> {
     let is_off = |server: &&Server| matches!(server.status.as_str(), "SHUTOFF" | "SHELVED" | "SHELVED_OFFLOADED");
     // Nova gives a guest 60 s to shut down. A stop that takes longer waits for its hypervisor.
     let mut within = within.min(Duration::from_secs(90));
-    if let Some(server) = watch.server(creator, host).await?.filter(|server| !is_off(&server)) {
-        if server.task_state.as_deref() == Some("powering-off") {
+    if let Some(server) = creator.server(host).await?.filter(|server| !is_off(&server)) {
+        if server.is_stopping() {
             within = within.min(Duration::from_secs(10));
         }
         act(creator, &server, "os-stop", "stop").await?;
     }
-    watch
-        .until(creator, host, "stop", within, |server| {
-            server.filter(is_off).map(|_| Ok(()))
-        })
+    creator
+        .wait_for(host, "stop", within, |server| server.filter(is_off).map(|_| Ok(())))
         .await
 }
 
 async fn act(creator: &ResourceCreator, server: &Server, action: &str, verb: &str) -> Result<(), CloudError> {
-    let request = CloudRequest::post(
-        CloudService::Compute,
-        format!("servers/{}/action", server.id),
-        json!({action: Value::Null}),
+    let request = CloudRequest::server_action(
+        &server.id,
+        json!({action: null}),
         format!("{verb} server `{}`", server.name),
     );
     match creator.session.call(&request).await {
@@ -155,7 +143,6 @@ async fn ask(creator: &ResourceCreator, server_inputs: &ServerInputs, request: &
 /// [`CloudError::NeverActive`], or the error of a refused call.
 pub async fn wait_for_addresses(
     creator: &ResourceCreator,
-    watch: &ServerPoller,
     observed: &ObservedCloud,
     within: Duration,
 ) -> Result<(), CloudError> {
@@ -186,8 +173,8 @@ pub async fn wait_for_addresses(
                 .collect();
             (reported == expected).then_some(Ok(()))
         };
-        watch
-            .until(creator, host, "report the new addresses of", within, agrees)
+        creator
+            .wait_for(host, "report the new addresses of", within, agrees)
             .await?;
     }
     Ok(())
@@ -198,23 +185,13 @@ pub async fn wait_for_addresses(
 /// # Errors
 ///
 /// The cloud refuses a call or does not answer, or the server remains after the time limit.
-pub async fn delete(
-    creator: &ResourceCreator,
-    watch: &ServerPoller,
-    host: &str,
-    id: &str,
-    within: Duration,
-) -> Result<(), CloudError> {
+pub async fn delete(creator: &ResourceCreator, host: &str, id: &str, within: Duration) -> Result<(), CloudError> {
     let action = format!("remove the server of host `{host}`");
     creator
         .session
-        .remove(&CloudRequest::delete(
-            CloudService::Compute,
-            format!("servers/{id}"),
-            action,
-        ))
+        .delete(CloudService::Compute, format!("servers/{id}"), action)
         .await?;
-    gone(creator, watch, host, within).await
+    gone(creator, host, within).await
 }
 
 /// Waits until the host has no server.
@@ -222,17 +199,9 @@ pub async fn delete(
 /// # Errors
 ///
 /// [`CloudError::NeverActive`] with the server's last state.
-pub async fn gone(
-    creator: &ResourceCreator,
-    watch: &ServerPoller,
-    host: &str,
-    within: Duration,
-) -> Result<(), CloudError> {
-    watch
-        .until(creator, host, "remove", within, |server| match server {
-            None => Some(Ok(())),
-            Some(_) => None,
-        })
+pub async fn gone(creator: &ResourceCreator, host: &str, within: Duration) -> Result<(), CloudError> {
+    creator
+        .wait_for(host, "remove", within, |server| server.is_none().then_some(Ok(())))
         .await
 }
 

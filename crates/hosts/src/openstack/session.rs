@@ -294,9 +294,13 @@ impl CloudSession {
     pub async fn remove(&self, request: &CloudRequest) -> Result<(), CloudError> {
         match self.call(request).await {
             Err(error) if error.is_not_found() => Ok(()),
-            Err(error) => Err(error),
-            Ok(_) => Ok(()),
+            outcome => outcome.map(drop),
         }
+    }
+
+    /// Does the same as [`Self::remove`] with a `DELETE` of `path`.
+    pub async fn delete(&self, service: CloudService, path: String, action: String) -> Result<(), CloudError> {
+        self.remove(&CloudRequest::delete(service, path, action)).await
     }
 
     /// Returns every item of a list, from all pages. `key` is the field of the answer with the
@@ -322,10 +326,7 @@ impl CloudSession {
                 outcome => outcome?,
             };
             let Some(Value::Array(items)) = answer.get_mut(key).map(Value::take) else {
-                return Err(CloudError::Answer {
-                    action: request.action.clone(),
-                    reason: format!("missing field `{key}`"),
-                });
+                return Err(CloudError::answer(&request.action, format!("missing field `{key}`")));
             };
             let more = answer.get("next").is_some_and(Value::is_string)
                 || request.service == CloudService::Dns && answer["links"]["next"].is_string()
@@ -435,10 +436,7 @@ fn body(request: &CloudRequest, outcome: &AttemptOutcome) -> Result<Value, Cloud
     if body.is_empty() {
         return Ok(Value::Null);
     }
-    serde_json::from_slice(body).map_err(|error| CloudError::Answer {
-        action: request.action.clone(),
-        reason: error.to_string(),
-    })
+    serde_json::from_slice(body).map_err(|error| CloudError::answer(&request.action, error))
 }
 
 fn refused(request: &CloudRequest, outcome: &AttemptOutcome) -> CloudError {

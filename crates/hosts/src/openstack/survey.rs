@@ -3,7 +3,7 @@
 use super::error::CloudError;
 use super::lookup::host_of_port;
 use super::mark;
-use super::observed::{ObservedCloud, SecurityGroup, Server, read};
+use super::observed::{ObservedCloud, SecurityGroup, Server};
 use super::request::{CloudRequest, CloudService};
 use super::resource_creator::{
     FLOATING_IP, NETWORK, NeutronType, PORT, ROUTER, ResourceCreator, SECURITY_GROUP, SUBNET,
@@ -155,7 +155,8 @@ async fn if_offered<T>(listed: impl Future<Output = Result<Vec<T>, CloudError>>)
     }
 }
 
-/// Lists resources and parses them into `T`.
+/// Lists resources and parses them into `T`. Fails if an item lacks a field that every version of
+/// the API has.
 pub async fn list<T: for<'a> serde::Deserialize<'a>>(
     session: &CloudSession,
     request: &CloudRequest,
@@ -169,8 +170,5 @@ pub async fn list<T: for<'a> serde::Deserialize<'a>>(
             item["is_foreign"] = true.into();
         }
     }
-    read(items).map_err(|error| CloudError::Answer {
-        action: request.action.clone(),
-        reason: error.to_string(),
-    })
+    serde_json::from_value(items.into()).map_err(|error| CloudError::answer(&request.action, error))
 }

@@ -9,6 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde_json::{Map, Value, json};
 
+use super::resource_creator::fields;
 use hoist_compose::parse::plain_1_1;
 
 /// Maximum length in bytes that Nova accepts, after Base64 encoding.
@@ -31,7 +32,7 @@ const HOISTS_OWN: &[&str] = &["ssh_keys", "ssh_deletekeys", "ssh_genkeytypes"];
 ///
 /// The user's part is unreadable, sets a key that Hoist needs, or is too long.
 pub fn user_data(identity: ServerIdentity<'_>, users: Option<&[u8]>) -> Result<String, String> {
-    let own = json!({
+    let own = fields(json!({
         "ssh_deletekeys": true,
         "ssh_genkeytypes": ["ed25519"],
         "ssh_keys": {"ed25519_private": identity.private_key, "ed25519_public": identity.public_key},
@@ -40,10 +41,7 @@ pub fn user_data(identity: ServerIdentity<'_>, users: Option<&[u8]>) -> Result<S
         // Makes the hostname resolvable on the host itself, independent of the network's name
         // servers.
         "manage_etc_hosts": "localhost",
-    });
-    let Value::Object(own) = own else {
-        return Err("no configuration".into());
-    };
+    }));
     let text = match users {
         None => cloud_config(own),
         Some(users) => together(own, users)?,

@@ -146,13 +146,9 @@ impl Cinder<'_> {
 
     async fn unmark(self, volume: &CloudVolume, keys: &[&str]) -> Result<(), CloudError> {
         for key in keys.iter().filter(|key| volume.metadata.contains_key(**key)) {
-            let (path, action) = (
-                format!("volumes/{}/metadata/{key}", volume.id),
-                format!("mark volume `{volume}`"),
-            );
-            self.session
-                .remove(&CloudRequest::delete(CloudService::Volume, path, action))
-                .await?;
+            let path = format!("volumes/{}/metadata/{key}", volume.id);
+            let action = format!("mark volume `{volume}`");
+            self.session.delete(CloudService::Volume, path, action).await?;
         }
         Ok(())
     }
@@ -162,7 +158,6 @@ impl Cinder<'_> {
         let provider = self.provider;
         servers::stop(
             provider.creator().await?,
-            &provider.watch,
             &host.name,
             provider.cloud_spec.first().timeout,
         )
@@ -262,11 +257,8 @@ impl Cinder<'_> {
         let polling = async {
             loop {
                 let found: Value = self.session.call(&request).await?;
-                let now: CloudVolume =
-                    serde_json::from_value(found["volume"].clone()).map_err(|error| CloudError::Answer {
-                        action: request.action.clone(),
-                        reason: error.to_string(),
-                    })?;
+                let now: CloudVolume = serde_json::from_value(found["volume"].clone())
+                    .map_err(|error| CloudError::answer(&request.action, error))?;
                 match (now.status.as_str(), now.server()) {
                     ("available", None) | ("in-use", Some(_)) => return Ok(now),
                     (other, _) if other.starts_with("error") || Instant::now() > deadline => {

@@ -17,19 +17,19 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The last list of servers, shared by all callers.
 #[derive(Debug, Default)]
-pub struct ServerPoller(Mutex<Option<(Instant, Arc<Vec<Server>>)>>);
+pub struct LastServers(Mutex<Option<(Instant, Arc<Vec<Server>>)>>);
 
-impl ServerPoller {
+impl ResourceCreator {
     /// Returns a list of the pool's servers that was requested after `since`.
-    async fn after(&self, creator: &ResourceCreator, since: Instant) -> Result<Arc<Vec<Server>>, CloudError> {
-        let mut last = self.0.lock().await;
+    async fn servers_after(&self, since: Instant) -> Result<Arc<Vec<Server>>, CloudError> {
+        let mut last = self.last_servers.0.lock().await;
         if let Some((when, servers)) = &*last
             && *when > since
         {
             return Ok(Arc::clone(servers));
         }
         let when = Instant::now();
-        let servers = Arc::new(survey::servers(creator).await?);
+        let servers = Arc::new(survey::servers(self).await?);
         *last = Some((when, Arc::clone(&servers)));
         Ok(servers)
     }
@@ -39,8 +39,8 @@ impl ServerPoller {
     /// # Errors
     ///
     /// The cloud refuses the call or does not answer.
-    pub async fn server(&self, creator: &ResourceCreator, host: &str) -> Result<Option<Server>, CloudError> {
-        Ok(Server::of_host(&self.after(creator, Instant::now()).await?, host).cloned())
+    pub async fn server(&self, host: &str) -> Result<Option<Server>, CloudError> {
+        Ok(Server::of_host(&self.servers_after(Instant::now()).await?, host).cloned())
     }
 
     /// Polls once per second until `done` returns a result. `action` is a verb, for messages.
@@ -48,9 +48,8 @@ impl ServerPoller {
     /// # Errors
     ///
     /// [`CloudError::NeverActive`] with the server's last state, or the error of a refused call.
-    pub async fn until<T>(
+    pub async fn wait_for<T>(
         &self,
-        creator: &ResourceCreator,
         host: &str,
         action: &str,
         within: Duration,
@@ -59,7 +58,7 @@ impl ServerPoller {
         let began = Instant::now();
         let polling = async {
             loop {
-                let servers = self.after(creator, Instant::now() - POLL_INTERVAL / 2).await?;
+                let servers = self.servers_after(Instant::now() - POLL_INTERVAL / 2).await?;
                 let server = Server::of_host(&servers, host);
                 if let Some(outcome) = done(server) {
                     return outcome;
@@ -70,7 +69,7 @@ impl ServerPoller {
                         None => server.status.clone(),
                     });
                     return Err(CloudError::NeverActive {
-                        server: mark::host_resource(&creator.pool, host),
+                        server: mark::host_resource(&self.pool, host),
                         status,
                         waited: began.elapsed(),
                     });
@@ -78,7 +77,7 @@ impl ServerPoller {
                 tokio::time::sleep(POLL_INTERVAL).await;
             }
         };
-        let action = format!("{action} server `{}`", mark::host_resource(&creator.pool, host));
-        creator.session.caller.wait(&action, polling).await
+        let action = format!("{action} server `{}`", mark::host_resource(&self.pool, host));
+        self.session.caller.wait(&action, polling).await
     }
 }

@@ -92,11 +92,7 @@ impl CloudInputs {
         else {
             return Ok(None);
         };
-        let text = std::fs::read_to_string(&file).map_err(|source| CloudError::File {
-            action: "reading",
-            path: file.clone(),
-            source,
-        })?;
+        let text = std::fs::read_to_string(&file).map_err(|source| CloudError::file("reading", &file, source))?;
         let name = file.display().to_string();
         let parsed = plain_1_1(&name, &text).map_err(|reason| CloudError::Configuration {
             message: format!("cannot parse {name}: {reason}"),

@@ -51,11 +51,7 @@ pub(super) async fn download(
     request: &SignedRequest,
     algorithm: &'static str,
 ) -> Result<(std::fs::File, Checksum), CloudError> {
-    let unwritable = |source| CloudError::File {
-        action: "writing a temporary file in",
-        path: std::env::temp_dir(),
-        source,
-    };
+    let unwritable = |source| CloudError::file("writing a temporary file in", &std::env::temp_dir(), source);
     let mut file = tokio::fs::File::from_std(tempfile::tempfile().map_err(unwritable)?);
     let mut response = send(prepare(Method::GET, request, STALL_LIMIT, DOWNLOAD)?, DOWNLOAD).await?;
     let mut hasher = Hasher::new(algorithm);
