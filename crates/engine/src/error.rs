@@ -138,9 +138,14 @@ fn is_tls_refusal(cause: &dyn std::error::Error) -> bool {
 
 /// Treats a resource that no longer exists as removed.
 pub fn unless_missing(removed: Result<(), EngineError>) -> Result<(), EngineError> {
-    match removed {
-        Err(error) if error.is_not_found() => Ok(()),
-        other => other,
+    if_exists(removed).map(drop)
+}
+
+/// Returns `None` for a resource that does not exist.
+pub(crate) fn if_exists<T>(answer: Result<T, EngineError>) -> Result<Option<T>, EngineError> {
+    match answer {
+        Err(error) if error.is_not_found() => Ok(None),
+        other => other.map(Some),
     }
 }
 

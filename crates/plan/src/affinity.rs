@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::PlanError;
 use super::placement::{self, HostAffinity};
 use super::plan_builder::PlanBuilder;
+use crate::running_service::node_of;
 use hoist_compose::model::{AffinityTarget, Service};
 use hoist_engine::labels;
 use hoist_engine::observation::{Cluster, TaskState};
@@ -78,12 +79,7 @@ fn hosts_with(builder: &PlanBuilder<'_>, cluster: &Cluster, who: &AffinityTarget
         let alive = task.desired_state <= TaskState::Running && task.state <= TaskState::Running;
         alive && is("", &task.labels)
     });
-    let of_tasks = tasks.filter_map(|task| {
-        let mut nodes = cluster.nodes.iter();
-        nodes
-            .find(|node| Some(&node.id) == task.node_id.as_ref())
-            .map(|node| node.host_name().to_owned())
-    });
+    let of_tasks = tasks.filter_map(|task| Some(node_of(&cluster.nodes, task)?.host_name().to_owned()));
     planned
         .chain(running.map(|found| found.host.clone()))
         .chain(of_tasks)

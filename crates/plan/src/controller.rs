@@ -15,6 +15,7 @@ pub use self::problems::{of_missed, of_records, problems, stall};
 use crate::ingress::{Claim, automatic, secret_reference};
 use crate::problem::{Problem, Severity};
 use crate::resources::kept_images;
+use crate::swarm::spec_parts;
 use crate::{Readiness, ServicePlan, digest};
 use hoist_engine::acme::{self, Wanted};
 use hoist_engine::backups::WITH_GENERATIONS;
@@ -144,20 +145,14 @@ pub fn service(claims: &[Claim], duties: &Duties, nodes: &[ObservedNode]) -> Opt
         .insert(labels::CONFIG_HASH.to_owned(), hash);
     crate::engine_types::rotate_logs(&mut spec);
     Some(ServicePlan {
-        service: NAME.to_owned(),
-        image: ImageName::parse(image.unwrap_or(NAME)),
         exact_image: image.map(ImageName::parse),
-        force: false,
-        spec,
-        replicas: Some(1),
         // A drained manager must not keep services from being deployed.
         must_be: if has_host(nodes) {
             Readiness::Running
         } else {
             Readiness::Created
         },
-        in_service: None,
-        release: Default::default(),
+        ..ServicePlan::new(NAME, image.unwrap_or(NAME), spec, Some(1))
     })
 }
 
@@ -190,9 +185,8 @@ pub fn missing(nodes: &[ObservedNode], effect: &str) -> Problem {
         || "hoist up".to_owned(),
         |node| format!("hoist hosts activate {}", crate::shell::word(node.host_name())),
     );
-    Problem::new(
+    Problem::of_pool(
         Severity::Warning,
-        "pool",
         format!("the controller does not run, so {effect}"),
         command,
     )
@@ -264,12 +258,9 @@ fn spec(wanted: &[Wanted], duties: &Duties) -> models::ServiceSpec {
         labels: own(),
         task_template: Some(models::TaskSpec {
             container_spec: Some(container),
-            networks: duties.has_metrics().then(|| {
-                vec![models::NetworkAttachmentConfig {
-                    target: Some(METRICS_NETWORK.to_owned()),
-                    ..Default::default()
-                }]
-            }),
+            networks: duties
+                .has_metrics()
+                .then(|| vec![spec_parts::attachment(METRICS_NETWORK)]),
             placement: Some(models::TaskSpecPlacement {
                 constraints: Some(vec!["node.role==manager".to_owned()]),
                 ..Default::default()
@@ -277,14 +268,8 @@ fn spec(wanted: &[Wanted], duties: &Duties) -> models::ServiceSpec {
             ..Default::default()
         }),
         // A virtual IP needs IPVS.
-        endpoint_spec: duties.has_metrics().then_some(models::EndpointSpec {
-            mode: Some(models::EndpointSpecModeEnum::DNSRR),
-            ports: None,
-        }),
-        mode: Some(models::ServiceSpecMode {
-            replicated: Some(models::ServiceSpecModeReplicated { replicas: Some(1) }),
-            ..Default::default()
-        }),
+        endpoint_spec: duties.has_metrics().then_some(spec_parts::ROUND_ROBIN),
+        mode: Some(spec_parts::replicated(1)),
         ..Default::default()
     }
 }

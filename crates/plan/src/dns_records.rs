@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use crate::ingress::address;
+use crate::swarm::spec_parts;
 use crate::{Action, Plan};
 use hoist_compose::Project;
 use hoist_compose::model::PoolAddress;
@@ -99,10 +100,8 @@ fn after(observed: &Observation, plan: &Plan) -> (Vec<Zone>, BTreeSet<String>) {
     for step in &plan.steps {
         match &step.action {
             Action::CreateService { service } | Action::UpdateService { service, .. } => {
-                routes.insert(
-                    service.spec.name.as_ref(),
-                    service.spec.labels.as_ref().and_then(|own| own.get(labels::INGRESS)),
-                );
+                let label = spec_parts::label(&service.spec, labels::INGRESS);
+                routes.insert(service.spec.name.as_ref(), label);
             }
             Action::RemoveService { name, .. } => routes.retain(|own, _| *own != Some(name)),
             Action::CreateObject { object } => secrets.push(ObservedObject {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use indexmap::IndexMap;
 
 use super::resources::project_files;
-use hoist_compose::model::{Healthcheck, Mount, MountKind, Project, Recursive, Service, ServiceNetwork, Volume};
+use hoist_compose::model::{Mount, MountKind, Project, Recursive, Service, ServiceNetwork, Volume};
 use hoist_compose::service_hash;
 use hoist_engine::{labels, models};
 
@@ -31,23 +31,24 @@ pub(super) fn environment(variables: &IndexMap<String, Option<String>>) -> Optio
 /// Returns the healthcheck. `None` keeps that of the image.
 pub(super) fn healthcheck(service: &Service) -> Option<models::HealthConfig> {
     let check = service.healthcheck.as_ref()?;
-    Some(healthcheck_of(check))
-}
-
-fn healthcheck_of(check: &Healthcheck) -> models::HealthConfig {
     if check.disable {
-        return models::HealthConfig {
-            test: Some(vec!["NONE".into()]),
-            ..Default::default()
-        };
+        return Some(no_healthcheck());
     }
-    models::HealthConfig {
+    Some(models::HealthConfig {
         test: some_if_any(check.test.clone()),
         interval: check.interval.map(nanoseconds),
         timeout: check.timeout.map(nanoseconds),
         retries: check.retries.and_then(|retries| i64::try_from(retries).ok()),
         start_period: check.start_period.map(nanoseconds),
         start_interval: check.start_interval.map(nanoseconds),
+    })
+}
+
+/// Returns the healthcheck that turns off the one of the image.
+pub(super) fn no_healthcheck() -> models::HealthConfig {
+    models::HealthConfig {
+        test: Some(vec!["NONE".to_owned()]),
+        ..Default::default()
     }
 }
 

@@ -1,8 +1,6 @@
 //! Plans what distinguishes a job from a service without replicas: the label that the controller
 //! reads, and the conditions of `hoist run`.
 
-use std::collections::BTreeMap;
-
 use crate::plan_builder::PlanBuilder;
 use crate::running_service::RunningService;
 use crate::swarm::runtime::{self, Runtime};
@@ -30,9 +28,8 @@ pub(crate) fn label(project: &Project, service: &Service) -> Option<String> {
 
 /// Returns whether the file or the cluster has a job with this name.
 pub fn is_job(project: &Project, observed: &Observation, name: &str) -> bool {
-    let is_named = |own: &&BTreeMap<String, String>| own.get(labels::SERVICE).is_some_and(|own| own == name);
-    match observed.services.iter().map(|found| &found.labels).find(is_named) {
-        Some(own) => own.contains_key(labels::JOB),
+    match observed.service(name) {
+        Some(found) => found.labels.contains_key(labels::JOB),
         None => project.services.get(name).is_some_and(|own| own.job.is_some()),
     }
 }

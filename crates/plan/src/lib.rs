@@ -43,7 +43,7 @@ use hoist_engine::{ImageName, labels, models};
 use hoist_hosts::{PortUse, ResourceChange};
 use operations::in_service;
 use resources::host_paths;
-use swarm::replicas;
+use swarm::{replicas, spec_parts};
 
 pub use comparison::{Consequence, Difference, Reason};
 pub use containers::container_spec::{INTERFACE_NAME, hook_command};
@@ -472,26 +472,36 @@ pub struct ServicePlan {
 }
 
 impl ServicePlan {
+    /// Returns the plan of a service that must run, without an exact image or an upgrade.
+    fn new(service: &str, image: &str, spec: models::ServiceSpec, replicas: Option<u64>) -> ServicePlan {
+        ServicePlan {
+            service: service.to_owned(),
+            image: ImageName::parse(image),
+            exact_image: None,
+            force: false,
+            spec,
+            replicas,
+            must_be: Readiness::Running,
+            in_service: None,
+            release: Default::default(),
+        }
+    }
+
     /// Returns the plan for a specification that already ran, independent of any Compose file. Its
     /// image is exact, so no registry is queried for it.
     pub fn from_previous_spec(service: &str, spec: models::ServiceSpec) -> ServicePlan {
-        let image = spec.labels.as_ref().and_then(|own| own.get(labels::STACK_IMAGE));
+        let image = spec_parts::label(&spec, labels::STACK_IMAGE);
+        let image = image.cloned().unwrap_or_default();
         let mode = spec.mode.clone().unwrap_or_default();
         let replicated = mode.replicated.and_then(|replicated| replicated.replicas);
         let completions = mode.replicated_job.and_then(|job| job.total_completions);
+        let count = replicated.or(completions).and_then(|count| u64::try_from(count).ok());
         ServicePlan {
-            service: service.to_owned(),
-            image: ImageName::parse(image.map_or("", String::as_str)),
-            exact_image: None,
-            force: false,
-            replicas: replicated.or(completions).and_then(|count| u64::try_from(count).ok()),
             must_be: match replicas::is_job(&spec) {
                 true => Readiness::Completed,
                 false => Readiness::Running,
             },
-            in_service: None,
-            release: Default::default(),
-            spec,
+            ..ServicePlan::new(service, &image, spec, count)
         }
     }
 }

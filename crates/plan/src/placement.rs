@@ -13,6 +13,7 @@ pub use fitness::{broken, check_hosts_for_port, fitness, fitting, may_run_on};
 pub use place::{ClaimedPort, HostAffinity, PlacementFailure, PlacementRequest, Placer, ReplicaCount};
 pub use reservation::Reservation;
 
+use hoist_compose::Service;
 use hoist_engine::models;
 use hoist_engine::observation::ObservedNode;
 
@@ -34,6 +35,14 @@ pub fn host_ports(spec: &models::ServiceSpec) -> Vec<ClaimedPort> {
         Some((number, protocol.unwrap_or_else(|| "tcp".to_owned())))
     });
     claimed.collect()
+}
+
+/// Returns the ports that each container of a service publishes on its host.
+pub(crate) fn claimed_ports(service: &Service) -> Vec<ClaimedPort> {
+    let ports = service.ports.iter();
+    ports
+        .filter_map(|port| Some((port.published?, port.protocol.as_str().to_owned())))
+        .collect()
 }
 
 #[cfg(test)]

@@ -14,6 +14,7 @@ use super::ingress::Claim;
 use super::intent::Intent;
 use super::placement::{PlacementFailure, PlacementRequest, Placer, Reservation};
 use super::{Difference, Note, Plan, PlanError, Readiness};
+use crate::running_service::node_of;
 use hoist_compose::model::{DependencyCondition, DeployMode, Project, Service};
 use hoist_engine::Observation;
 use hoist_engine::observation::{ObservedNode, Target, TaskState};
@@ -251,10 +252,7 @@ fn occupied(observed: &Observation) -> Placer<'_> {
         .iter()
         .filter(|task| task.desired_state <= TaskState::Running);
     for task in placed {
-        let node = observed
-            .nodes()
-            .iter()
-            .find(|node| Some(&node.id) == task.node_id.as_ref());
+        let node = node_of(observed.nodes(), task);
         let service = observed.services.iter().find(|service| service.id == task.service_id);
         let (Some(node), Some(service)) = (node, service) else {
             continue;

@@ -121,7 +121,7 @@ pub(crate) fn as_service(project: &Project, service: &Service, planned: &Service
         env: (process.env).map(|all| all.iter().map(|one| placeholders::escaped(one)).collect()),
         user: process.user,
         dir: process.working_dir,
-        health_check: Some(no_healthcheck()),
+        health_check: Some(engine_types::no_healthcheck()),
         groups: replica.groups.filter(|_| entry.image.is_none()),
         mounts: replica.mounts,
         configs: replica.configs,
@@ -170,7 +170,7 @@ pub(crate) fn as_container(
         env: process.env,
         user: process.user,
         working_dir: process.working_dir,
-        healthcheck: Some(no_healthcheck()),
+        healthcheck: Some(engine_types::no_healthcheck()),
         networking_config: replica.networking_config.map(|config| models::NetworkingConfig {
             endpoints_config: config
                 .endpoints_config
@@ -211,11 +211,4 @@ fn one_off_labels(project: &Project, service: &Service) -> HashMap<String, Strin
     own.insert(labels::SERVICE.to_owned(), service.name.clone());
     own.insert(labels::ONE_OFF.to_owned(), "True".to_owned());
     own
-}
-
-fn no_healthcheck() -> models::HealthConfig {
-    models::HealthConfig {
-        test: Some(vec!["NONE".to_owned()]),
-        ..Default::default()
-    }
 }

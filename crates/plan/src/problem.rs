@@ -44,4 +44,9 @@ impl Problem {
             command: command.into(),
         }
     }
+
+    /// Returns a problem of the pool as a whole.
+    pub(crate) fn of_pool(severity: Severity, cause: impl Into<String>, command: impl Into<String>) -> Problem {
+        Problem::new(severity, "pool", cause, command)
+    }
 }

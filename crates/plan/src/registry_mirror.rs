@@ -10,9 +10,11 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::plan_builder::{PlanBuilder, StepId};
 use super::resources::encryption;
-use super::{Action, Readiness, ServicePlan, digest, ingress};
+use super::{Action, ServicePlan, digest, ingress};
+use crate::resources::networks;
+use crate::swarm::spec_parts;
 use hoist_engine::observation::{Cluster, ObservedService, ObservedTask, TaskState};
-use hoist_engine::{ImageName, labels, models};
+use hoist_engine::{labels, models};
 
 /// The name of the cache's service, network and volume.
 pub const NAME: &str = "hoist-registry-mirror";
@@ -51,9 +53,9 @@ pub fn services(upstream: &str) -> [ServicePlan; 3] {
         ..haproxy(LISTENER)
     };
     [
-        service(NAME.to_owned(), CACHE_IMAGE, cache, NAME, Some(1)),
-        service(format!("{NAME}-relay"), "haproxy", haproxy(RELAY), NAME, None),
-        service(format!("{NAME}-listener"), "haproxy", listener, "host", None),
+        service(NAME, CACHE_IMAGE, cache, NAME, Some(1)),
+        service(&format!("{NAME}-relay"), "haproxy", haproxy(RELAY), NAME, None),
+        service(&format!("{NAME}-listener"), "haproxy", listener, "host", None),
     ]
 }
 
@@ -92,20 +94,17 @@ fn container(volume: &str, target: &str) -> models::TaskSpecContainerSpec {
 
 /// `replicas`: `None` for one on each host.
 fn service(
-    name: String,
+    name: &str,
     image: &str,
     container: models::TaskSpecContainerSpec,
     network: &str,
     replicas: Option<u32>,
 ) -> ServicePlan {
     let mut spec = models::ServiceSpec {
-        name: Some(name.clone()),
+        name: Some(name.to_owned()),
         task_template: Some(models::TaskSpec {
             container_spec: Some(container),
-            networks: Some(vec![models::NetworkAttachmentConfig {
-                target: Some(network.to_owned()),
-                ..Default::default()
-            }]),
+            networks: Some(vec![spec_parts::attachment(network)]),
             ..Default::default()
         }),
         mode: Some(models::ServiceSpecMode {
@@ -116,27 +115,14 @@ fn service(
             ..Default::default()
         }),
         // A virtual IP would need IPVS.
-        endpoint_spec: Some(models::EndpointSpec {
-            mode: Some(models::EndpointSpecModeEnum::DNSRR),
-            ports: None,
-        }),
+        endpoint_spec: Some(spec_parts::ROUND_ROBIN),
         ..Default::default()
     };
     let mut all = own_labels();
     all.insert(labels::CONFIG_HASH.to_owned(), digest::of(&spec));
     spec.labels = Some(all);
     crate::engine_types::rotate_logs(&mut spec);
-    ServicePlan {
-        service: name,
-        image: ImageName::parse(image),
-        exact_image: None,
-        force: false,
-        spec,
-        replicas: replicas.map(u64::from),
-        must_be: Readiness::Running,
-        in_service: None,
-        release: Default::default(),
-    }
+    ServicePlan::new(name, image, spec, replicas.map(u64::from))
 }
 
 /// Adds the steps that create, repair or remove the mirror. Returns the step that pulls wait for.
@@ -160,11 +146,7 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) -> Option
     }
     let running = &observed.registry_mirror;
     let is_current = |planned: &ServicePlan| {
-        let hash = planned
-            .spec
-            .labels
-            .as_ref()
-            .and_then(|own| own.get(labels::CONFIG_HASH));
+        let hash = spec_parts::label(&planned.spec, labels::CONFIG_HASH);
         running
             .iter()
             .any(|(found, _)| found.labels.get(labels::CONFIG_HASH) == hash)
@@ -209,17 +191,7 @@ fn remove(builder: &mut PlanBuilder<'_>) {
         .iter()
         .filter(|found| found.host.is_none() && owns(&found.labels))
     {
-        let (name, id) = (found.name.clone(), found.id.clone());
-        builder.push(
-            Action::RemoveNetwork {
-                name,
-                host: None,
-                id,
-                disconnect: Vec::new(),
-            },
-            services.clone(),
-            reason,
-        );
+        builder.push(networks::removal(found, Vec::new()), services.clone(), reason);
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::swarm::spec_parts;
 use hoist_engine::{Observation, labels, models};
 
 /// The state of an upgrade, kept in labels of the new service. With it, Hoist can resume or undo
@@ -61,9 +62,7 @@ pub fn kept_labels(running: &BTreeMap<String, String>) -> BTreeMap<String, Strin
 /// it as the replacement of another service, unless it `still_replaces` that service.
 pub fn scaled_down(running: &models::ServiceSpec, replicas: u64, still_replaces: bool) -> models::ServiceSpec {
     let mut spec = running.clone();
-    if let Some(replicated) = spec.mode.as_mut().and_then(|mode| mode.replicated.as_mut()) {
-        replicated.replicas = i64::try_from(replicas).ok();
-    }
+    spec_parts::set_replicas(&mut spec, replicas);
     if let Some(own) = spec.labels.as_mut().filter(|_| !still_replaces) {
         own.retain(|label, _| !REPLACEMENT.contains(&label.as_str()));
     }

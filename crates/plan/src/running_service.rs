@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::replacement::{answers_for, list};
 use hoist_compose::Project;
-use hoist_engine::observation::{ObservedContainer, ObservedService};
+use hoist_engine::observation::{ObservedContainer, ObservedNode, ObservedService, ObservedTask};
 use hoist_engine::{Observation, labels};
 
 /// Returns whether a running service or container belongs to no service of the file, by its labels.
@@ -67,4 +67,9 @@ impl<'a> RunningService<'a> {
         let labels = self.labels();
         labels.map_or_else(Vec::new, |labels| list(labels, labels::REPLACES_EARLIER))
     }
+}
+
+/// Returns the node that a task is assigned to.
+pub(super) fn node_of<'a>(nodes: &'a [ObservedNode], task: &ObservedTask) -> Option<&'a ObservedNode> {
+    nodes.iter().find(|node| task.node_id.as_ref() == Some(&node.id))
 }

@@ -47,9 +47,8 @@ pub fn no_ipvs(nodes: &[ObservedNode]) -> Option<Problem> {
 pub fn old_engines(nodes: &[ObservedNode]) -> Vec<Problem> {
     let causes = engine_releases::warnings(nodes.iter().map(|node| node.engine_version.as_str()));
     let note = |cause| {
-        Problem::new(
+        Problem::of_pool(
             Severity::Note,
-            "pool",
             cause,
             format!("hoist hosts patch --engine {RECOMMENDED}"),
         )
@@ -59,9 +58,8 @@ pub fn old_engines(nodes: &[ObservedNode]) -> Vec<Problem> {
 
 /// Bootstrap has tried to load the module, so the command shows why that fails.
 fn missing_module(cause: String, host: &str, module: &str) -> Problem {
-    Problem::new(
+    Problem::of_pool(
         Severity::Note,
-        "pool",
         cause,
         format!("hoist hosts ssh {} sudo modprobe {module}", word(host)),
     )

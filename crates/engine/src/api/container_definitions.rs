@@ -5,7 +5,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
 
-use crate::error::EngineError;
+use crate::error::{EngineError, if_exists};
 use crate::models;
 use crate::state::labels;
 use crate::state::observation::{ContainerDefinition, ObservedContainer};
@@ -33,10 +33,8 @@ impl Engine {
         let define = |mut container: ObservedContainer| {
             let image = images.get(&container.image_id).map(Arc::clone);
             async move {
-                let found = match self.inspect_container(&container.id).await {
-                    Ok(found) => found,
-                    Err(error) if error.is_not_found() => return Ok(container),
-                    Err(error) => return Err(error),
+                let Some(found) = if_exists(self.inspect_container(&container.id).await)? else {
+                    return Ok(container);
                 };
                 let networks = found.network_settings.and_then(|settings| settings.networks);
                 let state = found.state.unwrap_or_default();
@@ -49,7 +47,7 @@ impl Engine {
                     started: started.map(|started| started.as_second()),
                     error: crate::error::without_environment(state.error.unwrap_or_default()),
                 }));
-                Ok(container)
+                Ok::<_, EngineError>(container)
             }
         };
         stream::iter(containers)
@@ -101,11 +99,10 @@ impl Engine {
         if let Some(found) = known().get(id) {
             return Ok(Some(Arc::clone(found)));
         }
-        let found = match self.inspect_image(id).await {
-            Ok(image) => Arc::new(image.config.unwrap_or_default()),
-            Err(error) if error.is_not_found() => return Ok(None),
-            Err(error) => return Err(error),
+        let Some(image) = if_exists(self.inspect_image(id).await)? else {
+            return Ok(None);
         };
+        let found = Arc::new(image.config.unwrap_or_default());
         known().insert(id.to_owned(), Arc::clone(&found));
         Ok(Some(found))
     }

@@ -53,8 +53,7 @@ pub struct DataHolder {
 impl DataRecord {
     fn config_name(&self) -> String {
         let digest = Sha256::digest(format!("{} {}", self.project, self.name));
-        let digest: String = digest.iter().take(8).map(|byte| format!("{byte:02x}")).collect();
-        format!("hoist-data-{digest}")
+        format!("hoist-data-{}", hex::encode(&digest[..8]))
     }
 }
 

@@ -279,8 +279,18 @@ fn body(image: &str, host_config: models::HostConfig) -> models::ContainerCreate
 
 pub(crate) fn name_of(path: &str) -> String {
     let digest = Sha256::digest(path.as_bytes());
-    let digest: String = digest.iter().take(6).map(|byte| format!("{byte:02x}")).collect();
-    format!("{HELPER_PREFIX}{digest}")
+    format!("{HELPER_PREFIX}{}", hex::encode(&digest[..6]))
+}
+
+/// Returns a read-only mount of a path of the host at the same path.
+pub(crate) fn read_only_mount(path: &str) -> models::Mount {
+    models::Mount {
+        typ: Some(models::MountType::BIND),
+        source: Some(path.to_owned()),
+        target: Some(path.to_owned()),
+        read_only: Some(true),
+        ..Default::default()
+    }
 }
 
 #[cfg(test)]

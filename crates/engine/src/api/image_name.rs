@@ -3,20 +3,19 @@
 //! The rules are those of `distribution/reference`, as far as they affect this form.
 
 use std::borrow::Borrow;
-use std::cmp::Ordering;
 use std::fmt;
 use std::hash::{Hash, Hasher};
 
 /// An image's name as it was written, with its parts.
 ///
 /// Two names are equal if they are written the same.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ImageName {
     written: String,
     parts: Parts,
 }
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum Parts {
     /// `sha256:` and 64 hexadecimal digits.
     Id(String),
@@ -154,26 +153,6 @@ impl ImageName {
 impl fmt::Display for ImageName {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.written)
-    }
-}
-
-impl PartialEq for ImageName {
-    fn eq(&self, other: &ImageName) -> bool {
-        self.written == other.written
-    }
-}
-
-impl Eq for ImageName {}
-
-impl PartialOrd for ImageName {
-    fn partial_cmp(&self, other: &ImageName) -> Option<Ordering> {
-        Some(self.cmp(other))
-    }
-}
-
-impl Ord for ImageName {
-    fn cmp(&self, other: &ImageName) -> Ordering {
-        self.written.cmp(&other.written)
     }
 }
 

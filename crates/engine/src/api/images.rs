@@ -11,7 +11,7 @@ use futures_util::StreamExt;
 use super::image_name::ImageName;
 use super::rate_limit;
 use crate::client_config::credentials::Credentials;
-use crate::error::EngineError;
+use crate::error::{EngineError, if_exists};
 use crate::models;
 use crate::state::observation::ObservedImage;
 use crate::transport::connection::Engine;
@@ -109,22 +109,19 @@ impl Engine {
     /// Returns the image with this name or id; `None` if the engine does not have it. Accepts
     /// shortened ids.
     pub async fn image(&self, name: &str) -> Result<Option<ObservedImage>, EngineError> {
-        match self.inspect_image(name).await {
-            Ok(found) => {
-                let id = found.id.unwrap_or_default();
-                let name = ImageName::parse(
-                    if id.trim_start_matches("sha256:").starts_with(name) && name.len() >= 12 {
-                        &id
-                    } else {
-                        name
-                    },
-                );
-                let digest = digest_of(&name, found.repo_digests.as_deref().unwrap_or_default());
-                Ok(Some(ObservedImage { id, digest }))
-            }
-            Err(error) if error.is_not_found() => Ok(None),
-            Err(error) => Err(error),
-        }
+        let Some(found) = if_exists(self.inspect_image(name).await)? else {
+            return Ok(None);
+        };
+        let id = found.id.unwrap_or_default();
+        let name = ImageName::parse(
+            if id.trim_start_matches("sha256:").starts_with(name) && name.len() >= 12 {
+                &id
+            } else {
+                name
+            },
+        );
+        let digest = digest_of(&name, found.repo_digests.as_deref().unwrap_or_default());
+        Ok(Some(ObservedImage { id, digest }))
     }
 
     /// Returns the engine's details of an image: its configuration, exposed ports, volumes, user

@@ -75,7 +75,7 @@ impl Engine {
                 let mut networks = networks.iter();
                 networks.any(|network| network.id == used || network.name == used)
             };
-            match services.iter().flat_map(networks_of).all(is_listed) {
+            match services.iter().flat_map(ObservedService::networks).all(is_listed) {
                 true => Ok(networks),
                 false => Err(ListFailure::Incomplete(networks)),
             }
@@ -177,14 +177,4 @@ impl Engine {
             .await
             .map_err(self.failed(format!("disconnect container `{container}` from network `{network}`")))
     }
-}
-
-/// Returns the ids or names of the networks that a service is connected to.
-fn networks_of(service: &ObservedService) -> impl Iterator<Item = &str> {
-    let task = service.spec.task_template.as_ref();
-    let networks = task.and_then(|task| task.networks.as_ref());
-    networks
-        .into_iter()
-        .flatten()
-        .filter_map(|network| network.target.as_deref())
 }

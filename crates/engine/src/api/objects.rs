@@ -113,11 +113,7 @@ impl Engine {
         if names.is_empty() {
             return Ok(BTreeSet::new());
         }
-        let options = ListSecretsOptions {
-            filters: Some(filters(&[("name", names)])),
-        };
-        let listed = self.docker.list_secrets(Some(options)).await;
-        let listed = listed.map_err(self.failed("list secrets"))?;
+        let listed = self.list_secrets(("name", names)).await?;
         let found = listed.into_iter().filter_map(|secret| secret.spec?.name);
         Ok(among(names, found))
     }
@@ -243,14 +239,7 @@ impl Engine {
 
     /// Lists secrets that have all these labels, each `key` or `key=value`.
     pub async fn secrets(&self, labels: &[&str]) -> Result<Vec<ObservedObject>, EngineError> {
-        let options = ListSecretsOptions {
-            filters: Some(filters(&[("label", labels)])),
-        };
-        let listed = self
-            .docker
-            .list_secrets(Some(options))
-            .await
-            .map_err(self.failed("list secrets"))?;
+        let listed = self.list_secrets(("label", labels)).await?;
         Ok(listed
             .into_iter()
             .map(|secret| {
@@ -258,6 +247,14 @@ impl Engine {
                 observed_object(secret.id, spec.name, spec.labels)
             })
             .collect())
+    }
+
+    async fn list_secrets(&self, filter: (&str, &[&str])) -> Result<Vec<models::Secret>, EngineError> {
+        let options = ListSecretsOptions {
+            filters: Some(filters(&[filter])),
+        };
+        let listed = self.docker.list_secrets(Some(options)).await;
+        listed.map_err(self.failed("list secrets"))
     }
 
     /// Creates a secret and returns its id. Names are unique in the cluster; a duplicate is a
@@ -316,8 +313,7 @@ pub fn object_name(wanted: &str) -> String {
     if wanted.len() <= 64 && ends_well {
         return wanted.to_owned();
     }
-    let digest = Sha256::digest(wanted.as_bytes());
-    let digest: String = digest.iter().take(6).map(|byte| format!("{byte:02x}")).collect();
+    let digest = hex::encode(&Sha256::digest(wanted.as_bytes())[..6]);
     let stem: String = wanted.chars().take(51).collect();
     format!("{stem}-{digest}")
 }

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 
 use super::image_name::ImageName;
-use crate::error::EngineError;
+use crate::error::{EngineError, if_exists};
 use crate::models::ImageInspect;
 use crate::transport::connection::Engine;
 
@@ -24,9 +24,8 @@ pub struct PullRecord {
 impl Engine {
     /// Returns the record of an image; `None` if the engine does not have the image.
     pub async fn pull_record(&self, name: &ImageName) -> Result<Option<PullRecord>, EngineError> {
-        let found = match self.inspect_image(name.as_str()).await {
-            Err(error) if error.is_not_found() => return Ok(None),
-            found => found?,
+        let Some(found) = if_exists(self.inspect_image(name.as_str()).await)? else {
+            return Ok(None);
         };
         let own = format!("{}@", name.repository().unwrap_or_default());
         let digests = found.repo_digests.iter().flatten();

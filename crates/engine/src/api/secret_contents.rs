@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use super::host_paths::EMPTY;
+use super::host_paths::{EMPTY, read_only_mount};
 use crate::client_config::credentials::Credentials;
 use crate::error::{EngineError, unless_missing};
 use crate::models;
@@ -136,13 +136,6 @@ impl Engine {
 }
 
 fn service(name: &str, image: String, node: &str, has_lib64: bool, secrets: &[&ObservedObject]) -> models::ServiceSpec {
-    let mount = |path: &str| models::Mount {
-        typ: Some(models::MountType::BIND),
-        source: Some(path.to_owned()),
-        target: Some(path.to_owned()),
-        read_only: Some(true),
-        ..Default::default()
-    };
     let reference = |(index, secret): (usize, &&ObservedObject)| models::TaskSpecContainerSpecSecrets {
         file: Some(models::TaskSpecContainerSpecFile {
             name: Some(index.to_string()),
@@ -159,7 +152,7 @@ fn service(name: &str, image: String, node: &str, has_lib64: bool, secrets: &[&O
     let container = models::TaskSpecContainerSpec {
         image: Some(image),
         command: Some(vec!["/bin/sleep".to_owned(), LIFETIME.to_owned()]),
-        mounts: Some(paths.map(mount).collect()),
+        mounts: Some(paths.map(read_only_mount).collect()),
         secrets: Some(secrets.iter().enumerate().map(reference).collect()),
         read_only: Some(true),
         capability_drop: Some(vec!["ALL".to_owned()]),

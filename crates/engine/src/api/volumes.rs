@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use bollard::query_parameters::RemoveVolumeOptions;
 use serde::Deserialize;
 
-use crate::error::{EngineError, unless_missing};
+use super::services::listing;
+use crate::error::{EngineError, if_exists, unless_missing};
 use crate::models;
 use crate::state::observation::ObservedVolume;
 use crate::transport::connection::Engine;
-use crate::transport::request::{RequestTarget, filters};
+use crate::transport::request::RequestTarget;
 
 /// The fields of the volume list that Hoist uses. bollard's model expects a list in `Status`, but
 /// the API returns a map. With that model, one volume of a plugin would make the whole list
@@ -34,10 +35,8 @@ struct VolumeEntry {
 impl Engine {
     /// Lists volumes that have all these labels, each `key` or `key=value`.
     pub async fn volumes(&self, labels: &[&str]) -> Result<Vec<ObservedVolume>, EngineError> {
-        let filters = serde_json::to_string(&filters(&[("label", labels)])).unwrap_or_default();
-        let listed: VolumeList = self
-            .get_json("list volumes", RequestTarget::new("/volumes").with("filters", &filters))
-            .await?;
+        let target = listing("/volumes", &[("label", labels)]);
+        let listed: VolumeList = self.get_json("list volumes", target).await?;
         Ok(listed
             .volumes
             .unwrap_or_default()
@@ -49,14 +48,9 @@ impl Engine {
     /// Returns the volume with this name; `None` if it does not exist.
     pub async fn volume(&self, name: &str) -> Result<Option<ObservedVolume>, EngineError> {
         let action = format!("inspect volume `{name}`");
-        match self
-            .get_json::<VolumeEntry>(&action, RequestTarget::new(format!("/volumes/{name}")))
-            .await
-        {
-            Ok(volume) => Ok(Some(self.observed_volume(volume))),
-            Err(error) if error.is_not_found() => Ok(None),
-            Err(error) => Err(error),
-        }
+        let target = RequestTarget::new(format!("/volumes/{name}"));
+        let found = if_exists(self.get_json::<VolumeEntry>(&action, target).await)?;
+        Ok(found.map(|volume| self.observed_volume(volume)))
     }
 
     /// Returns the bytes of each volume that the engine can measure, by name. It visits all their files.

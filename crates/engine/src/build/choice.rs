@@ -62,11 +62,7 @@ pub(super) async fn choose(
 ) -> Result<Choice, EngineError> {
     // The call is slow, and few builds depend on its result.
     let depends_on_store = needs_containerd(build).is_some() || !build.cache_to.is_empty();
-    let containerd = depends_on_store && {
-        let status = engine.info().await?.driver_status.unwrap_or_default();
-        let mut values = status.iter().flatten();
-        values.any(|value| value.starts_with("io.containerd.snapshotter"))
-    };
+    let containerd = depends_on_store && engine.uses_containerd_store().await?;
     let mut choice = match decide(build, generation, containerd) {
         Ok(choice) => choice,
         Err((need, hint)) => return Err(refusal(engine, image, &need, hint).await),

@@ -69,7 +69,7 @@ impl Fingerprint {
             Ok(())
         });
         visited.ok()?;
-        Some(all.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
+        Some(hex::encode(all.finalize()))
     }
 
     /// Returns whether a build still has these inputs. `None` if they cannot be read.
@@ -101,7 +101,7 @@ fn digest(build: &Build, reads_contents: bool) -> Option<String> {
         Ok(())
     });
     visited.ok()?;
-    Some(all.finalize().iter().map(|byte| format!("{byte:02x}")).collect())
+    Some(hex::encode(all.finalize()))
 }
 
 #[cfg(test)]

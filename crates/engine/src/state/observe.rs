@@ -19,7 +19,6 @@ use super::observation::{
     Cluster, Observation, ObservedContainer, ObservedImage, ObservedIngress, ObservedNetwork, ObservedNode,
     ObservedObject, ObservedService, ObservedTask, ObservedVolume, PublishedPort, ServicePort, SetAside, TaskState,
 };
-use crate::api::data_records::DataRecord;
 use crate::api::image_name::ImageName;
 use crate::api::inherited_labels;
 use crate::api::objects::VersionedConfig;
@@ -145,7 +144,7 @@ async fn query_engines(
                 None => Ok(None),
             };
             if let (Ok(Some(found)), WaitMode::Thorough) = (&cluster, wait) {
-                let ready = found.cluster.nodes.iter().filter(|node| node.ready);
+                let ready = found.nodes().iter().filter(|node| node.ready);
                 needed.get_or_init(|| ready.map(|node| node.host_name().to_owned()).collect());
             }
             cluster_is_read.notify_waiters();
@@ -170,26 +169,8 @@ async fn query_engines(
     );
     let mut observation = Observation {
         engine: only.map(|(name, _)| name.clone()),
-        ..Observation::default()
+        ..cluster?.unwrap_or_default()
     };
-    if let Some(found) = cluster? {
-        (observation.trials, observation.services) =
-            (found.services.into_iter()).partition(|service| service.labels.contains_key(labels::TRIAL));
-        observation.tasks = found.tasks;
-        observation.networks = found.networks;
-        observation.configs = found.configs;
-        observation.secrets = found.secrets;
-        observation.revisions = found.revisions;
-        observation.data_records = found.data_records;
-        observation.last_revision = found.last_revision;
-        observation.address_ranges = found.address_ranges;
-        observation.subnet_size = Some(found.subnet_size);
-        observation.other_services = found.other_services;
-        observation.ingress = found.ingress;
-        observation.unattended = found.unattended;
-        observation.registry_mirror = found.registry_mirror;
-        observation.cluster = Some(found.cluster);
-    }
     let mut silent = Vec::new();
     for ((name, engine), outcome) in engines.hosts.iter().zip(hosts) {
         match outcome.unwrap_or_else(|| Err(timeout_error(engine))) {
@@ -246,25 +227,8 @@ fn restore_task_ports(observation: &mut Observation) {
     }
 }
 
-struct ClusterObservation {
-    cluster: Cluster,
-    address_ranges: Vec<String>,
-    subnet_size: u8,
-    other_services: Vec<ObservedService>,
-    services: Vec<ObservedService>,
-    tasks: Vec<ObservedTask>,
-    networks: Vec<ObservedNetwork>,
-    configs: Vec<ObservedObject>,
-    secrets: Vec<ObservedObject>,
-    revisions: Vec<ObservedObject>,
-    data_records: Vec<DataRecord>,
-    last_revision: Option<VersionedConfig>,
-    ingress: ObservedIngress,
-    unattended: Unattended,
-    registry_mirror: Vec<(ObservedService, Vec<ObservedTask>)>,
-}
-
-async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObservation, EngineError> {
+/// Returns the part of an observation that a manager reports.
+async fn observe_cluster(manager: &Engine, project: &str) -> Result<Observation, EngineError> {
     let own = format!("{}={project}", labels::PROJECT);
     let filter = [own.as_str()];
     let revision = format!("{}={project}", labels::REVISION);
@@ -290,8 +254,9 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
         try_join(manager.tasks(&system_filter), manager.versioned_configs(&system_filter)),
     )?;
     let ((all_services, networks), (revisions, data_records)) = (all, stored);
-    let (services, other_services) =
+    let (services, other_services): (Vec<_>, _) =
         (all_services.iter().cloned()).partition(|service| inherited_labels::holds(&service.labels, &own));
+    let (trials, services) = (services.into_iter()).partition(|service| service.labels.contains_key(labels::TRIAL));
     let number = |config: &&VersionedConfig| config.labels.get(labels::REVISION_NUMBER)?.parse::<u64>().ok();
     let last_revision = revisions.iter().max_by_key(number).cloned();
     let is_own = |secret: &&ObservedObject| secret.labels.get(labels::PROJECT).is_some_and(|name| name == project);
@@ -317,14 +282,15 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
         let own = system_tasks.extract_if(.., |task| task.service_id == service.id);
         (service.clone(), own.collect())
     });
-    Ok(ClusterObservation {
+    Ok(Observation {
         registry_mirror: registry_mirror.collect(),
         unattended,
-        cluster: Cluster { id, nodes },
+        cluster: Some(Cluster { id, nodes }),
         address_ranges,
-        subnet_size,
+        subnet_size: Some(subnet_size),
         other_services,
         services,
+        trials,
         tasks,
         networks,
         configs,
@@ -341,6 +307,7 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<ClusterObser
             unused_configs: unused_configs(ingress_configs, &all_services),
             ..ObservedIngress::among(all_services, system_tasks)
         },
+        ..Observation::default()
     })
 }
 

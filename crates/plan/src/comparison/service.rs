@@ -65,8 +65,8 @@ const RULES: &[FieldRule] = &[
     value("TaskTemplate.ContainerSpec.DNSConfig.Nameservers", "dns"),
     value("TaskTemplate.ContainerSpec.DNSConfig.Search", "dns_search"),
     value("TaskTemplate.ContainerSpec.DNSConfig.Options", "dns_opt"),
-    items("TaskTemplate.ContainerSpec.Configs", "configs", file_path, CONFIG),
-    items("TaskTemplate.ContainerSpec.Secrets", "secrets", file_path, SECRET),
+    items("TaskTemplate.ContainerSpec.Configs", "configs", file_path, FILE),
+    items("TaskTemplate.ContainerSpec.Secrets", "secrets", file_path, FILE),
     value("TaskTemplate.ContainerSpec.OomScoreAdj", "oom_score_adj"),
     ignored("TaskTemplate.ContainerSpec.Isolation"),
     // `false` overrides the default of the engine.
@@ -191,7 +191,8 @@ const PORT: &[FieldRule] = &[
     value("PublishMode", "mode").or(&["\"ingress\"", "\"\""]),
 ];
 
-const CONFIG: &[FieldRule] = &[
+/// The fields of a reference to a config or to a secret.
+const FILE: &[FieldRule] = &[
     ignored("File.Name"),
     value("File.UID", "uid").or(&["\"0\"", "\"\""]),
     value("File.GID", "gid").or(&["\"0\"", "\"\""]),
@@ -199,13 +200,6 @@ const CONFIG: &[FieldRule] = &[
     ignored("ConfigID"),
     content("ConfigName"),
     ignored("Runtime"),
-];
-
-const SECRET: &[FieldRule] = &[
-    ignored("File.Name"),
-    value("File.UID", "uid").or(&["\"0\"", "\"\""]),
-    value("File.GID", "gid").or(&["\"0\"", "\"\""]),
-    value("File.Mode", "mode").unit(FieldUnit::Mode).or(&["292"]),
     ignored("SecretID"),
     content("SecretName"),
 ];

@@ -299,11 +299,7 @@ fn hosts(
     if !global {
         check_ports(fitting.len())?;
     }
-    let ports: Vec<placement::ClaimedPort> = service
-        .ports
-        .iter()
-        .filter_map(|port| Some((port.published?, port.protocol.as_str().to_owned())))
-        .collect();
+    let ports = placement::claimed_ports(service);
     let present: BTreeMap<u64, String> = existing
         .iter()
         .filter_map(|(number, found)| {

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Duties, RECEIVERS};
 use crate::ingress::{self, Claim, IngressChange};
 use crate::plan_builder::PlanBuilder;
+use crate::swarm::spec_parts;
 use crate::{Action, ObjectKind, ObjectPlan, Step, digest};
 use hoist_engine::dns::Zone;
 use hoist_engine::jobs::Definition;
@@ -119,8 +120,7 @@ fn action<'a>(
         match &step.action {
             Action::CreateService { service } | Action::UpdateService { service, .. } => {
                 let name = service.spec.name.clone().unwrap_or_default();
-                let definition =
-                    Definition::scheduled(service.spec.labels.as_ref().and_then(|own| own.get(labels::JOB)));
+                let definition = Definition::scheduled(spec_parts::label(&service.spec, labels::JOB));
                 duties.set_job(&name, definition);
             }
             Action::RemoveService { name, .. } => duties.set_job(name, None),

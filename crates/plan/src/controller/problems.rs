@@ -37,9 +37,8 @@ pub fn stall(services: &[ObservedService], states: &[JobState], nodes: &[Observe
         jobs::title(job),
         jobs::time_text(due)
     );
-    Some(Problem::new(
+    Some(Problem::of_pool(
         Severity::Warning,
-        "pool",
         cause,
         on_manager(nodes, "update --force"),
     ))
@@ -54,7 +53,7 @@ fn crash(observed: &Observation) -> Option<Problem> {
     let command = on_manager(observed.nodes(), "logs --tail 20");
     verdict
         .crashed()
-        .map(|_| Problem::new(Severity::Warning, "pool", format!("the controller {verdict}"), command))
+        .map(|_| Problem::of_pool(Severity::Warning, format!("the controller {verdict}"), command))
 }
 
 /// Returns the problem of a missed run, with a command for its reason.
@@ -121,9 +120,8 @@ pub fn problems(project: &Project, observed: &Observation) -> Vec<Problem> {
         all.extend(stall(&observed.services, &own.states, observed.nodes(), own.now));
     }
     if own.receivers.is_empty() && project.notify != Default::default() && observed.target().is_cluster() {
-        all.push(Problem::new(
+        all.push(Problem::of_pool(
             Severity::Warning,
-            "pool",
             "the pool lacks the file's receivers of alerts or metrics, or its DNS zones",
             "hoist up",
         ));
@@ -134,7 +132,7 @@ pub fn problems(project: &Project, observed: &Observation) -> Vec<Problem> {
             .error
             .as_ref()
             .map(|error| format!("{name} gets no alerts: {error}"));
-        all.extend(cause.map(|cause| Problem::new(Severity::Warning, "pool", cause, "hoist notify test")));
+        all.extend(cause.map(|cause| Problem::of_pool(Severity::Warning, cause, "hoist notify test")));
     }
     // Hoist cannot see the version of the program in an image that a file names.
     let is_misread = |found: &ObservedService| {
@@ -143,7 +141,7 @@ pub fn problems(project: &Project, observed: &Observation) -> Vec<Problem> {
     };
     if observed.services.iter().any(is_misread) {
         let cause = "the controller is too old for these jobs or backups; update any `x-pool.controller.image`";
-        all.push(Problem::new(Severity::Warning, "pool", cause, "hoist up"));
+        all.push(Problem::of_pool(Severity::Warning, cause, "hoist up"));
     }
     let warning = JobState::of_backups(&own.states, &project.name).and_then(|state| state.last.as_ref()?.warning());
     all.extend(warning.map(|cause| Problem::new(Severity::Warning, BACKUP, cause, "hoist backup ls")));

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use super::{Absence, DataSource};
 use crate::resources::volumes;
-use crate::running_service::RunningService;
+use crate::running_service::{RunningService, node_of};
 use crate::swarm::pin;
 use crate::swarm::service_changes::{is_global, replicas_wanted};
 use hoist_compose::model::{Project, Service};
@@ -237,10 +237,7 @@ pub(super) fn hosts_of<'a>(running: &RunningService<'a>, observed: &'a Observati
     if tasks.is_empty() {
         tasks.extend(own().find(|task| task.container_id.is_some()));
     }
-    let nodes = tasks.into_iter().filter_map(|task| {
-        let mut all = observed.nodes().iter();
-        all.find(|node| task.node_id.as_ref() == Some(&node.id))
-    });
+    let nodes = tasks.into_iter().filter_map(|task| node_of(observed.nodes(), task));
     let mut containers = running.containers.clone();
     containers.retain(|found| !found.is_one_off());
     containers.sort_by_key(|found| found.index());

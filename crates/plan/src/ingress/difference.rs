@@ -147,14 +147,6 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) {
         .flat_map(|claim| claim.routes.iter().map(move |route| described(claim, route)))
         .collect();
     let ingress = IngressPlan {
-        outages: wanted
-            .iter()
-            .flat_map(|wanted| notes::outages(wanted, &claims, ingress))
-            .collect(),
-        change,
-        ports: wanted
-            .map(|system| system.listeners.keys().copied().collect())
-            .unwrap_or_default(),
         routes,
         refresh,
         needs_program: ingress.controller.is_none() && controller.is_some_and(|own| own.exact_image.is_none()),
@@ -163,6 +155,7 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) {
             .filter(|claim| claim.leaves)
             .map(|claim| claim.name.clone())
             .collect(),
+        ..plan_for(wanted.as_ref(), change, &claims, ingress)
     };
     builder.settle_ingress(ingress, reason);
 }
@@ -255,21 +248,26 @@ fn of_running(
             .iter()
             .flat_map(|wanted| notes::of_connections(wanted, &observed.ingress, false)),
     );
-    let plan = IngressPlan {
-        outages: wanted
-            .iter()
-            .flat_map(|wanted| notes::outages(wanted, &rest, &observed.ingress))
-            .collect(),
+    let plan = plan_for(wanted.as_ref(), change, &rest, &observed.ingress);
+    Some((plan, reason, notes))
+}
+
+/// Returns the plan that leads to `wanted`, without the parts that depend on a project.
+fn plan_for(
+    wanted: Option<&System>,
+    change: IngressChange,
+    claims: &[Claim],
+    ingress: &ObservedIngress,
+) -> IngressPlan {
+    IngressPlan {
+        outages: wanted.map_or_else(Vec::new, |system| notes::outages(system, claims, ingress)),
         change,
-        ports: wanted
-            .map(|system| system.listeners.keys().copied().collect())
-            .unwrap_or_default(),
+        ports: wanted.map_or_else(Vec::new, |system| system.listeners.keys().copied().collect()),
         routes: Vec::new(),
         refresh: ImageRefresh::None,
         leaving: BTreeSet::new(),
         needs_program: false,
-    };
-    Some((plan, reason, notes))
+    }
 }
 
 /// Returns whether the ingress differs from the routes of the existing services.
@@ -280,11 +278,7 @@ pub fn is_outdated(observed: &Observation) -> bool {
 /// Returns the step that gives the ingress the routes of the existing services, if it has others.
 pub fn repair(observed: &Observation) -> Option<crate::Step> {
     let (ingress, reason) = settle_without(&BTreeSet::new(), observed)?;
-    Some(crate::Step {
-        action: Action::SettleIngress { ingress },
-        after: Vec::new(),
-        reason: reason.into(),
-    })
+    Some(crate::Step::new(Action::SettleIngress { ingress }, reason))
 }
 
 /// Returns the names of the secrets that routes use after the plan has been carried out.

@@ -6,6 +6,7 @@ use super::claims::{Claim, ClaimedRoute};
 use super::system::System;
 use super::{NAME, automatic, redirects};
 use crate::plan_builder::PlanBuilder;
+use crate::swarm::spec_parts;
 use hoist_compose::model::{Cidr, GroupProvider, Project};
 use hoist_engine::observation::ObservedIngress;
 use hoist_engine::{acme, dns, labels};
@@ -16,11 +17,7 @@ pub(super) fn of_connections(wanted: &System, ingress: &ObservedIngress, replace
     if let Some(routers) = ingress.system.iter().find(|found| found.name == NAME)
         && (replaces_routers || !wanted.routers.is_met_by(routers))
     {
-        let container = routers
-            .spec
-            .task_template
-            .as_ref()
-            .and_then(|task| task.container_spec.as_ref());
+        let container = spec_parts::container(&routers.spec);
         let seconds = container.and_then(|own| own.stop_grace_period).unwrap_or_default() / 1_000_000_000;
         let projects = ingress
             .services

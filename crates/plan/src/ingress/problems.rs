@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use crate::ingress::{self, address};
 use crate::problem::{Problem, Severity::Error};
+use crate::swarm::spec_parts;
 use hoist_engine::observation::{Observation, ObservedNode, TaskState};
 
 /// Names the hosts that lack a listener or a router of the project's routes.
@@ -16,23 +17,17 @@ pub fn problem(observed: &Observation) -> Option<Problem> {
     let mut hosts = BTreeSet::new();
     for name in needed {
         let Some(service) = observed.ingress.system.iter().find(|found| found.name == name) else {
-            return Some(Problem::new(
+            return Some(Problem::of_pool(
                 Error,
-                "pool",
                 format!("the ingress lacks its service `{name}`"),
                 "hoist up",
             ));
         };
-        let variables = service
-            .spec
-            .task_template
-            .as_ref()
-            .and_then(|own| own.container_spec.as_ref()?.env.as_deref());
+        let variables = spec_parts::container(&service.spec).and_then(|own| own.env.as_deref());
         let balancer = address::balancer(observed.nodes()).filter(|_| name != ingress::NAME);
         if balancer.is_some_and(|own| !variables.unwrap_or_default().contains(&address::variable(own))) {
-            return Some(Problem::new(
+            return Some(Problem::of_pool(
                 Error,
-                "pool",
                 "the ingress does not expect the load balancer yet",
                 "hoist up",
             ));
@@ -47,12 +42,5 @@ pub fn problem(observed: &Observation) -> Option<Problem> {
         hosts.extend(observed.nodes().iter().filter(lacks).map(ObservedNode::host_name));
     }
     let hosts = Vec::from_iter(hosts).join(", ");
-    (!hosts.is_empty()).then(|| {
-        Problem::new(
-            Error,
-            "pool",
-            format!("the ingress does not run on {hosts}"),
-            "hoist doctor",
-        )
-    })
+    (!hosts.is_empty()).then(|| Problem::of_pool(Error, format!("the ingress does not run on {hosts}"), "hoist doctor"))
 }

@@ -14,10 +14,11 @@ use super::old_routers::{self, LEAST_DRAIN};
 use super::render::{self, READY};
 use super::{NAME, address, automatic, redirects};
 use crate::engine_types::{nanoseconds, some_if_any};
-use crate::{Readiness, ServicePlan, digest};
+use crate::swarm::spec_parts;
+use crate::{ServicePlan, digest};
 use hoist_compose::model::Cidr;
 use hoist_engine::observation::{ObservedNode, ObservedService};
-use hoist_engine::{ImageName, acme, labels, models};
+use hoist_engine::{acme, labels, models};
 
 /// Path of the configuration in a container of the ingress.
 const CONFIGURATION: &str = "/etc/hoist/haproxy.cfg";
@@ -56,12 +57,7 @@ impl ServicePlan {
     /// Adds a variable whose value only the cluster knows. The digest of the definition stays.
     pub fn with_variable(&self, name: &str, value: &str) -> ServicePlan {
         let mut planned = self.clone();
-        let container = planned
-            .spec
-            .task_template
-            .get_or_insert_default()
-            .container_spec
-            .get_or_insert_default();
+        let container = spec_parts::container_mut(&mut planned.spec);
         container.env.get_or_insert_default().push(format!("{name}={value}"));
         planned
     }
@@ -152,13 +148,7 @@ fn behind(balancer: Option<Cidr>, claims: &[Claim], nodes: usize) -> Result<Opti
                 .iter()
                 .filter_map(|project| digest_of_project(claims, project, nodes)),
         );
-        let container = system
-            .routers
-            .spec
-            .task_template
-            .get_or_insert_default()
-            .container_spec
-            .get_or_insert_default();
+        let container = spec_parts::container_mut(&mut system.routers.spec);
         container.labels.get_or_insert_default().extend([
             (labels::SERVED_ROUTES.to_owned(), digests.join(",")),
             (labels::TRAFFIC.to_owned(), "true".to_owned()),
@@ -339,17 +329,7 @@ impl SystemService<'_> {
         spec.labels = Some(all);
         crate::engine_types::rotate_logs(&mut spec);
         spec.update_config = Some(self.update_config(nodes));
-        ServicePlan {
-            service: self.name.clone(),
-            image: ImageName::parse("haproxy"),
-            exact_image: None,
-            force: false,
-            spec,
-            replicas: None,
-            must_be: Readiness::Running,
-            in_service: None,
-            release: Default::default(),
-        }
+        ServicePlan::new(&self.name, "haproxy", spec, None)
     }
 
     fn task_template(&self) -> models::TaskSpec {
@@ -367,10 +347,7 @@ impl SystemService<'_> {
             config_name: Some(self.config.name.clone()),
             ..Default::default()
         }];
-        let networks = self.networks.iter().map(|name| models::NetworkAttachmentConfig {
-            target: Some((*name).to_owned()),
-            ..Default::default()
-        });
+        let networks = self.networks.iter().copied().map(spec_parts::attachment);
         let seconds = |seconds| Some(nanoseconds(Duration::from_secs(seconds)));
         let script = [if self.name == NAME { REPORT } else { "" }, READY].concat();
         let probe = ["CMD", "bash", "-c", &script, "ready", &self.monitor.to_string()].map(str::to_owned);

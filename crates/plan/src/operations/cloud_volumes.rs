@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::data::Pins;
 use crate::running_service::RunningService;
+use crate::swarm::spec_parts;
 use crate::{Intent, placement};
 use hoist_compose::model::cinder::{self, CinderVolume};
 use hoist_compose::model::{GroupProvider, Project};
@@ -69,12 +70,7 @@ impl VolumeChange {
 
 /// Returns the placement constraints of a Swarm service.
 pub fn constraints(service: &ObservedService) -> &[String] {
-    let placement = service
-        .spec
-        .task_template
-        .as_ref()
-        .and_then(|task| task.placement.as_ref());
-    placement.and_then(|own| own.constraints.as_deref()).unwrap_or_default()
+    spec_parts::constraints(&service.spec)
 }
 
 /// Returns the volumes that constraints ask for.

@@ -10,7 +10,8 @@ use super::left_running::LeftRunning;
 use crate::backups::continuity;
 use crate::containers::container_changes;
 use crate::dependencies::Dependencies;
-use crate::resources::{anonymous_volumes, objects, volumes};
+use crate::operations::orphans;
+use crate::resources::{anonymous_volumes, networks, objects, volumes};
 use crate::running_service::is_orphan;
 use crate::{Action, Note, ObjectKind, Plan, Step};
 use hoist_compose::model::{Project, Service};
@@ -122,12 +123,7 @@ pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions
         if !options.takes_resource(project, &network.name, &network.labels, &named) {
             continue;
         }
-        let action = Action::RemoveNetwork {
-            disconnect: Vec::new(),
-            name: network.name.clone(),
-            host: network.host.clone(),
-            id: network.id.clone(),
-        };
+        let action = networks::removal(network, Vec::new());
         remove_unless_used(
             &mut plan,
             "network",
@@ -221,11 +217,7 @@ fn services(plan: &mut Plan, project: &Project, observed: &Observation, options:
         .filter(|found| options.takes(project, &found.labels))
     {
         let name = service.labels.get(labels::SERVICE).unwrap_or(&service.name).clone();
-        let action = Action::RemoveService {
-            service: name.clone(),
-            name: service.name.clone(),
-            id: service.id.clone(),
-        };
+        let action = orphans::service_removal(service);
         by_service.entry(name).or_default().push(push(plan, action, Vec::new()));
     }
     let found = observed.containers.iter().chain(&observed.set_aside);
@@ -327,12 +319,7 @@ fn note_left_running(plan: &mut Plan, project: &Project, left: &LeftRunning<'_>)
 }
 
 fn note(plan: &mut Plan, message: String) {
-    plan.notes.push(Note {
-        message,
-        path: None,
-        place: None,
-        differences: Vec::new(),
-    });
+    plan.notes.push(Note::of(message));
 }
 
 fn push(plan: &mut Plan, action: Action, after: Vec<usize>) -> usize {

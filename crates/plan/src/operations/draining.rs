@@ -7,6 +7,7 @@ mod capacity;
 use crate::placement;
 use crate::resources::{anonymous_volumes, images};
 use crate::swarm::replicas::{Replicas, is_job};
+use crate::swarm::spec_parts;
 use hoist_engine::observation::{ObservedContainer, ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::{ImageName, labels};
 
@@ -216,14 +217,7 @@ fn fitting<'a>(service: &ObservedService, others: &[&'a ObservedNode]) -> Result
     if service.labels.contains_key(labels::PINNED_TO) {
         return Err("its volumes are on this host".to_owned());
     }
-    let placement = service
-        .spec
-        .task_template
-        .as_ref()
-        .and_then(|template| template.placement.as_ref());
-    let constraints = placement
-        .and_then(|placement| placement.constraints.as_deref())
-        .unwrap_or_default();
+    let constraints = spec_parts::constraints(&service.spec);
     let open = || others.iter().filter(|node| node.ready && node.active);
     if open().next().is_none() {
         return Err("no other host accepts replicas".to_owned());

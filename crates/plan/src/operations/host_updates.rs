@@ -70,18 +70,12 @@ pub fn notes(hosts: &[&str], observed: &Observation, pace: &HostUpdates, all_at_
     let members: Vec<&str> = (hosts.iter().copied())
         .filter(|host| cluster.nodes.iter().any(|node| node.host_name() == *host))
         .collect();
-    let note = |message| Note {
-        message,
-        path: None,
-        place: None,
-        differences: Vec::new(),
-    };
     if members.is_empty() {
         return Vec::new();
     }
     if all_at_once {
         let names = members.join(", ");
-        return vec![note(format!(
+        return vec![Note::of(format!(
             "these engines may restart at the same time, which stops everything on them: {names}"
         ))];
     }
@@ -89,7 +83,7 @@ pub fn notes(hosts: &[&str], observed: &Observation, pace: &HostUpdates, all_at_
     let order: Vec<String> = turns.iter().map(|turn| turn.join(" and ")).collect();
     let mut notes = Vec::new();
     if turns.len() > 1 {
-        notes.push(note(format!(
+        notes.push(Note::of(format!(
             "if engines have to restart, they restart in this order, each after the previous one serves again: {}",
             order.join(", ")
         )));
@@ -97,7 +91,7 @@ pub fn notes(hosts: &[&str], observed: &Observation, pace: &HostUpdates, all_at_
     for host in turns.into_iter().flatten() {
         let found = draining(host, &cluster.nodes, &observed.services, &observed.tasks, &[]);
         notes.extend(
-            effect(&found, pace.drain).map(|effect| note(format!("if the engine of `{host}` restarts, {effect}"))),
+            effect(&found, pace.drain).map(|effect| Note::of(format!("if the engine of `{host}` restarts, {effect}"))),
         );
     }
     notes

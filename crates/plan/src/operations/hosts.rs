@@ -50,7 +50,6 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
     let HostsSituation {
         difference, unready, ..
     } = situation;
-    let step = |action, reason: Reason| Step::new(action, reason);
     let resources = |removed: bool| {
         let resources = situation.resources.iter();
         let wanted = resources.filter(move |resource| (resource.change == ResourceAction::Remove) == removed);
@@ -60,19 +59,19 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
         let provider = ProviderKind::of(&request.settings).as_str();
         if difference.stopped.contains(&request.name) {
             let host = request.name.clone();
-            return step(Action::StartHost { host }, "stopped, will be started".into());
+            return Step::new(Action::StartHost { host }, "stopped, will be started");
         }
-        step(
+        Step::new(
             Action::CreateHost {
                 host: request.name.clone(),
                 group: request.group.clone(),
                 provider,
             },
-            "missing".into(),
+            "missing",
         )
     });
     let bootstrap = unready.iter().map(|(host, why)| {
-        step(
+        Step::new(
             Action::BootstrapHost {
                 host: host.name.clone(),
             },
@@ -80,7 +79,7 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
         )
     });
     let remove = difference.remove.iter().map(|host| {
-        step(
+        Step::new(
             Action::RemoveHost {
                 host: host.name.clone(),
             },
@@ -92,7 +91,7 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
         .iter()
         .filter(|_| situation.replace)
         .map(|replacement| {
-            step(
+            Step::new(
                 Action::ReplaceHost {
                     host: replacement.host.name.clone(),
                     group: replacement.host.group.clone(),
@@ -104,7 +103,7 @@ pub fn steps(situation: &HostsSituation<'_>) -> Vec<Step> {
     let managers = situation
         .managers
         .iter()
-        .map(|(from, to)| step(Action::ChangeManagers { to: *to }, format!("{from} → {to}").into()));
+        .map(|(from, to)| Step::new(Action::ChangeManagers { to: *to }, format!("{from} → {to}")));
     resources(false)
         .chain(create)
         .chain(bootstrap)

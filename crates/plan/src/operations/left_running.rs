@@ -8,9 +8,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::ingress;
+use crate::operations::orphans;
 use crate::preflight::placeholders;
+use crate::swarm::spec_parts;
 use hoist_engine::observation::{ObservedContainer, ObservedNetwork, ObservedObject, ObservedService, ObservedVolume};
-use hoist_engine::{Observation, labels, models};
+use hoist_engine::{Observation, labels};
 
 /// Services and containers of the project that stay unchanged.
 pub(crate) struct LeftRunning<'a> {
@@ -67,12 +69,7 @@ impl<'a> LeftRunning<'a> {
     /// Returns the name of a Swarm service that mounts a volume, on any host.
     pub(crate) fn with_volume(&self, volume: &ObservedVolume) -> Option<&'a str> {
         let mounts_it = |service: &&&ObservedService| {
-            let mounts = container_spec(service).and_then(|spec| spec.mounts.as_ref());
-            let mut mounts = mounts.into_iter().flatten();
-            mounts.any(|mount| {
-                let source = mount.source.as_deref().unwrap_or_default();
-                mount.typ == Some(models::MountType::VOLUME) && placeholders::expands_to(source, &volume.name)
-            })
+            orphans::volumes_of(service).any(|source| placeholders::expands_to(source, &volume.name))
         };
         let service = self.services.iter().find(mounts_it)?;
         Some(name(&service.labels, &service.name))
@@ -82,7 +79,7 @@ impl<'a> LeftRunning<'a> {
     /// roll back its upgrade.
     pub(crate) fn needs(&self, object: &ObservedObject) -> bool {
         self.services.iter().any(|service| {
-            let spec = container_spec(service);
+            let spec = spec_parts::container(&service.spec);
             let configs = spec.and_then(|spec| spec.configs.as_ref()).into_iter().flatten();
             let secrets = spec.and_then(|spec| spec.secrets.as_ref()).into_iter().flatten();
             let mut names = configs
@@ -104,10 +101,6 @@ fn has_certificate(service: &ObservedService, secret: &str) -> bool {
     };
     let mut routes = claims.iter().flat_map(|claim| &claim.routes);
     routes.any(|route| route.secrets().any(|(_, name)| name == secret))
-}
-
-fn container_spec(service: &ObservedService) -> Option<&models::TaskSpecContainerSpec> {
-    service.spec.task_template.as_ref()?.container_spec.as_ref()
 }
 
 /// Returns the name of the service. For a container of `docker compose run`, returns the

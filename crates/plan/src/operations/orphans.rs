@@ -14,6 +14,7 @@ use crate::plan_builder::{PlanBuilder, StepId};
 use crate::replacement::replaces;
 use crate::running_service::{RunningService, is_orphan};
 use crate::swarm::service_changes::is_global;
+use crate::swarm::spec_parts;
 use crate::{Action, ingress};
 use hoist_compose::model::{Project, Service};
 use hoist_engine::observation::{ObservedContainer, ObservedService, Target};
@@ -181,8 +182,7 @@ pub(crate) fn service_removal(found: &ObservedService) -> Action {
 
 /// Returns the names of the volumes that a Swarm service mounts.
 pub(crate) fn volumes_of(service: &ObservedService) -> impl Iterator<Item = &str> {
-    let template = service.spec.task_template.as_ref();
-    let spec = template.and_then(|template| template.container_spec.as_ref());
+    let spec = spec_parts::container(&service.spec);
     let mounts = spec.and_then(|spec| spec.mounts.as_ref()).into_iter().flatten();
     mounts
         .filter(|mount| mount.typ == Some(models::MountType::VOLUME))

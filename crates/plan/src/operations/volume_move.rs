@@ -17,7 +17,7 @@ use super::in_service;
 use crate::data::location::Location;
 use crate::data::{self, Absence, DataSource, LostData, Ties};
 use crate::resources::volumes;
-use crate::swarm::{pin, replicas};
+use crate::swarm::{pin, replicas, spec_parts};
 use crate::{order, placement};
 use hoist_compose::model::{Project, Service};
 use hoist_engine::observation::{ObservedNode, ObservedObject, ObservedService, ObservedVolume};
@@ -415,9 +415,7 @@ pub fn started(service: &ObservedService, constraints: Option<&[String]>, host: 
         .remove(labels::REPLICAS_MOVING)
         .and_then(|before| before.parse().ok());
     let replicas = before.or(service.replicas).unwrap_or(1);
-    if let Some(replicated) = spec.mode.as_mut().and_then(|mode| mode.replicated.as_mut()) {
-        replicated.replicas = i64::try_from(replicas).ok();
-    }
+    spec_parts::set_replicas(&mut spec, replicas);
     pin::set(&mut spec, &[host.to_owned()], &[]);
     spec
 }

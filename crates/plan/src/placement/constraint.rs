@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use hoist_compose::model::Cidr;
 use hoist_engine::observation::ObservedNode;
 
 /// `ATTRIBUTE == VALUE` or `ATTRIBUTE != VALUE` (Compose Specification:
@@ -66,20 +67,12 @@ fn is_address_in(address: &str, pattern: &str) -> bool {
     let Some((network, bits)) = pattern.split_once('/') else {
         return pattern.parse::<IpAddr>().is_ok_and(|pattern| pattern == address);
     };
-    let (Ok(network), Ok(bits)) = (network.parse::<IpAddr>(), bits.parse::<u32>()) else {
+    let (Ok(network), Ok(prefix)) = (network.parse::<IpAddr>(), bits.parse::<u8>()) else {
         return false;
     };
-    match (address, network) {
-        (IpAddr::V4(address), IpAddr::V4(network)) if bits <= 32 => {
-            let mask = u32::MAX.checked_shl(32 - bits).unwrap_or(0);
-            address.to_bits() & mask == network.to_bits() & mask
-        }
-        (IpAddr::V6(address), IpAddr::V6(network)) if bits <= 128 => {
-            let mask = u128::MAX.checked_shl(128 - bits).unwrap_or(0);
-            address.to_bits() & mask == network.to_bits() & mask
-        }
-        _ => false,
-    }
+    let longest = if address.is_ipv4() { 32 } else { 128 };
+    let first = |address| Cidr { address, prefix }.network();
+    address.is_ipv4() == network.is_ipv4() && prefix <= longest && first(address) == first(network)
 }
 
 #[cfg(test)]

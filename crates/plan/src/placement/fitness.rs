@@ -2,6 +2,7 @@
 
 use super::constraint::Constraint;
 use crate::error::PlanError;
+use crate::swarm::spec_parts;
 use hoist_compose::model::{Service, cinder};
 use hoist_engine::observation::{ObservedNode, ObservedService};
 
@@ -58,10 +59,7 @@ pub fn broken<'a>(constraints: &'a [String], node: &ObservedNode) -> Option<&'a 
 
 /// Returns whether the constraints of a running Swarm service allow a node.
 pub fn may_run_on(service: &ObservedService, node: &ObservedNode) -> bool {
-    let template = service.spec.task_template.as_ref();
-    let placement = template.and_then(|template| template.placement.as_ref());
-    let constraints = placement.and_then(|placement| placement.constraints.as_deref());
-    broken(constraints.unwrap_or_default(), node).is_none()
+    broken(spec_parts::constraints(&service.spec), node).is_none()
 }
 
 /// Returns the nodes that fit the service.

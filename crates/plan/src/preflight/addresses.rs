@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use self::users::AddressUser;
 use super::PreflightError;
 use super::replicas::Workload;
-use super::subnets::{ip_range, nodes, pools, subnet};
+use super::subnets::{ip_range, pools, subnet};
 use crate::ingress;
 use crate::plan_builder::PlanBuilder;
 use crate::resources::mtu;
@@ -82,7 +82,7 @@ pub(super) fn check(
     workloads: &[Workload<'_>],
     networks: &[ObservedNetwork],
 ) -> Vec<PreflightError> {
-    let (project, hosts) = (builder.project(), nodes(builder).len());
+    let (project, hosts) = (builder.project(), builder.observed().nodes().len());
     let users = users::all(builder, workloads, hosts);
     let uses_mesh = users.iter().any(|user| user.uses_mesh && !user.of_other_project);
     let routes = ingress::network_of(&project.name);

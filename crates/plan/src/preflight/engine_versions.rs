@@ -26,10 +26,7 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, service: &Service, as_contain
         .iter()
         .filter(|attribute| !in_cluster || attribute.services.is_some());
     for attribute in SERVICE_ATTRIBUTES.iter().chain(of_networks) {
-        let since = match as_containers {
-            true => attribute.containers,
-            false => attribute.services,
-        };
+        let since = attribute.since(as_containers);
         let uses = (attribute.uses)(builder.project(), service);
         let (Some(since), false) = (since, uses.is_empty()) else {
             continue;
@@ -68,11 +65,7 @@ pub(crate) fn ignored_attributes(builder: &PlanBuilder<'_>, service: &Service, a
         .iter()
         .filter(|attribute| attribute.consequence == OldEngineEffect::Warned);
     let is_ignored = |attribute: &&NewerAttribute| {
-        let since = if as_containers {
-            attribute.containers
-        } else {
-            attribute.services
-        };
+        let since = attribute.since(as_containers);
         let is_used = || !(attribute.uses)(builder.project(), service).is_empty();
         since.is_some_and(|since| is_used() && !older_hosts(builder, service, as_containers, &since).is_empty())
     };

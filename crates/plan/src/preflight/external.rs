@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use super::{PreflightError, placeholders};
+use crate::engine_types::some_if_any;
 use crate::plan_builder::PlanBuilder;
 use crate::resources::volumes;
 use crate::{ObjectKind, PlanError, placement};
@@ -92,12 +93,12 @@ fn missing_volumes(builder: &PlanBuilder<'_>, service: &Service) -> Vec<Prefligh
     };
     let keys = volumes::mounted(service).into_iter();
     let external = keys.filter_map(|key| Some((key, project.volumes.get(key).filter(|volume| volume.external)?)));
-    let checked = external.map(|(key, volume)| PreflightError::VolumeMissing {
-        key: key.to_owned(),
-        name: volume.name.clone(),
-        hosts: missing(&volume.name),
+    let errors = external.filter_map(|(key, volume)| {
+        Some(PreflightError::VolumeMissing {
+            key: key.to_owned(),
+            name: volume.name.clone(),
+            hosts: some_if_any(missing(&volume.name))?,
+        })
     });
-    checked
-        .filter(|error| !matches!(error, PreflightError::VolumeMissing { hosts, .. } if hosts.is_empty()))
-        .collect()
+    errors.collect()
 }

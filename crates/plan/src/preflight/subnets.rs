@@ -48,10 +48,6 @@ pub(super) fn check(builder: &mut PlanBuilder<'_>, workloads: &[Workload<'_>]) -
     errors
 }
 
-pub(super) fn nodes<'a>(builder: &PlanBuilder<'a>) -> &'a [ObservedNode] {
-    builder.observed().nodes()
-}
-
 /// Returns an error if `x-pool.networks` differs from what the cluster was created with.
 fn changed_range(builder: &PlanBuilder<'_>) -> Option<PreflightError> {
     builder.intent().up()?;
@@ -96,7 +92,7 @@ fn overlaps(
 ) -> Option<PreflightError> {
     let own = pools(&new.definition)?;
     let hosts: BTreeSet<String> = users.iter().flat_map(|user| user.hosts.clone()).collect();
-    let (nodes, range) = (nodes(builder), builder.project().pool.networks.range);
+    let (nodes, range) = (builder.observed().nodes(), builder.project().pool.networks.range);
     let required = &mut builder.details_mut().requirements.subnets;
     let mut require = |path: &str, subnet| {
         if !nodes.is_empty() && !required.iter().any(|known| known.path == path) {

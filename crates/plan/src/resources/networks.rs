@@ -12,7 +12,7 @@ use crate::plan_builder::{PlanBuilder, StepId};
 use crate::{Action, NetworkPlan};
 use hoist_compose::model::{Network, Project, Service};
 use hoist_compose::service_hash;
-use hoist_engine::observation::Target;
+use hoist_engine::observation::{ObservedNetwork, Target};
 use hoist_engine::{labels, models};
 
 /// The settings of a cluster's overlay networks.
@@ -207,4 +207,14 @@ pub(super) fn request(
         mtu::apply(&mut request, mtu);
     }
     request
+}
+
+/// Returns the removal of a network, after these containers (host and id) are disconnected.
+pub(crate) fn removal(found: &ObservedNetwork, disconnect: Vec<(String, String)>) -> Action {
+    Action::RemoveNetwork {
+        name: found.name.clone(),
+        host: found.host.clone(),
+        id: found.id.clone(),
+        disconnect,
+    }
 }

@@ -25,37 +25,35 @@ pub(crate) struct Objects {
 /// content becomes a new object.
 pub(crate) fn missing(builder: &mut PlanBuilder<'_>) -> Objects {
     let (project, situation) = (builder.project(), builder.situation());
-    let configs = objects_of(
+    create_or_relabel(
         builder,
         ObjectKind::Config,
         &project.configs,
         situation.configs,
         &situation.observed.configs,
     );
-    let secrets = objects_of(
+    create_or_relabel(
         builder,
         ObjectKind::Secret,
         &project.secrets,
         situation.secrets,
         &situation.observed.secrets,
     );
-    Objects { configs, secrets }
+    names(project, situation.configs, situation.secrets)
 }
 
-fn objects_of(
+fn create_or_relabel(
     builder: &mut PlanBuilder<'_>,
     kind: ObjectKind,
     wanted: &indexmap::IndexMap<String, FileObject>,
     digests: &BTreeMap<String, String>,
     observed: &[ObservedObject],
-) -> HashMap<String, String> {
-    let mut names = HashMap::new();
+) {
     for (key, object) in wanted {
         if !is_used(builder.project(), kind, key) {
             continue;
         }
         let (false, Some(digest)) = (object.external, digests.get(key)) else {
-            names.insert(key.clone(), object.name.clone());
             continue;
         };
         let (stem, name) = name_of(object, digest);
@@ -74,7 +72,7 @@ fn objects_of(
             let object = ObjectPlan {
                 kind,
                 key: key.clone(),
-                name: name.clone(),
+                name,
                 labels: all,
             };
             let index = match existing {
@@ -90,9 +88,7 @@ fn objects_of(
             };
             builder.before_all_services(index);
         }
-        names.insert(key.clone(), name);
     }
-    names
 }
 
 /// Returns the names of the configs and secrets that services use, by key. The objects need not

@@ -71,12 +71,7 @@ pub(crate) fn remove_networks(builder: &mut PlanBuilder<'_>, chosen: &[&Service]
             let connected = running.containers.iter().filter(is_connected);
             disconnect.extend(connected.map(|container| (container.host.clone(), container.id.clone())));
         }
-        let action = Action::RemoveNetwork {
-            name: found.name.clone(),
-            host: found.host.clone(),
-            id: found.id.clone(),
-            disconnect,
-        };
+        let action = networks::removal(found, disconnect);
         removed.insert(key.clone(), builder.push(action, after, differences));
     }
     removed
@@ -98,12 +93,7 @@ pub(crate) fn remove_renamed_networks(builder: &mut PlanBuilder<'_>) {
         let Some(network) = renamed.filter(|network| network.name != found.name) else {
             continue;
         };
-        let action = Action::RemoveNetwork {
-            name: found.name.clone(),
-            host: found.host.clone(),
-            id: found.id.clone(),
-            disconnect: Vec::new(),
-        };
+        let action = networks::removal(found, Vec::new());
         builder.push(action, after.clone(), format!("its name is now `{}`", network.name));
     }
 }

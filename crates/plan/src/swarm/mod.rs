@@ -10,6 +10,7 @@ pub mod service_changes;
 pub mod service_spec;
 #[doc(hidden)]
 pub mod slow_stop;
+pub(crate) mod spec_parts;
 pub mod stopped;
 pub mod trial;
 pub(crate) mod update_order;

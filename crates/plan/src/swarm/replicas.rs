@@ -3,7 +3,7 @@
 use crate::{Readiness, ServicePlan};
 use hoist_compose::model::{Project, Restart, RestartCondition, Service};
 use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
-use hoist_engine::{Observation, labels, models};
+use hoist_engine::{Observation, models};
 
 pub use hoist_engine::replicas::{Replicas, is_half_updated as is_stopped, is_job, replica_of};
 
@@ -26,8 +26,7 @@ pub fn missing<'a>(
 
 /// Returns whether a service of the project is a Swarm job that has not completed.
 pub(crate) fn is_unfinished_job(observed: &Observation, service: &str) -> bool {
-    let named = |found: &&ObservedService| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
-    observed.services.iter().find(named).is_some_and(|found| {
+    observed.service(service).is_some_and(|found| {
         let own = observed.tasks.iter().filter(|task| task.service_id == found.id);
         is_job(&found.spec) && Replicas::of(&found.spec, own).current > 0
     })

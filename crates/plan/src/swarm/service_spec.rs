@@ -12,6 +12,7 @@ use std::time::Duration;
 use crate::engine_types;
 use crate::engine_types::{nanoseconds, some_if_any, some_if_any_map};
 use crate::preflight::placeholders;
+use crate::swarm::spec_parts;
 use hoist_compose::model::{
     DeployMode, EndpointMode, Port, PortMode, Project, Protocol, Restart, RestartCondition, Service,
 };
@@ -151,21 +152,14 @@ pub(crate) fn drop_image_check(project: &Project, service: &Service, spec: &mut 
     let completes =
         service.job.is_some() || crate::plan_builder::readiness(project, service) == crate::Readiness::Completed;
     if completes && service.healthcheck.is_none() {
-        let container = spec
-            .task_template
-            .get_or_insert_default()
-            .container_spec
-            .get_or_insert_default();
+        let container = spec_parts::container_mut(spec);
         container.health_check.get_or_insert_default().test = Some(vec!["NONE".to_owned()]);
     }
 }
 
 /// Returns whether a service has its healthcheck turned off.
 pub(crate) fn is_unchecked(spec: &models::ServiceSpec) -> bool {
-    let test = spec
-        .task_template
-        .as_ref()
-        .and_then(|own| own.container_spec.as_ref()?.health_check.as_ref()?.test.as_ref());
+    let test = spec_parts::container(spec).and_then(|own| own.health_check.as_ref()?.test.as_ref());
     test.is_some_and(|words| *words == ["NONE"])
 }
 
@@ -357,12 +351,7 @@ fn mode(
         mode => mode,
     };
     match mode {
-        DeployMode::Replicated => models::ServiceSpecMode {
-            replicated: Some(models::ServiceSpecModeReplicated {
-                replicas: Some(replicas),
-            }),
-            ..Default::default()
-        },
+        DeployMode::Replicated => spec_parts::replicated(replicas),
         DeployMode::Global => models::ServiceSpecMode {
             global: Some(HashMap::new()),
             ..Default::default()

@@ -3,6 +3,7 @@
 
 use crate::ingress::network_of;
 use crate::operations::orphans;
+use crate::swarm::spec_parts;
 use crate::{Readiness, ServicePlan, Step, data, digest};
 use hoist_compose::Project;
 use hoist_compose::model::cinder;
@@ -65,14 +66,8 @@ pub fn specification(project: &Project, service: &str, new: models::ServiceSpec,
         name: Some(format!("hoist-trial-{}", &digest::of(&(name, serves))[..12])),
         labels: Some(own.map(|(label, value)| (label.to_owned(), value.to_owned())).into()),
         task_template: Some(template),
-        mode: Some(models::ServiceSpecMode {
-            replicated: Some(models::ServiceSpecModeReplicated { replicas: Some(1) }),
-            ..Default::default()
-        }),
-        endpoint_spec: Some(models::EndpointSpec {
-            mode: Some(models::EndpointSpecModeEnum::DNSRR),
-            ports: None,
-        }),
+        mode: Some(spec_parts::replicated(1)),
+        endpoint_spec: Some(spec_parts::ROUND_ROBIN),
         ..Default::default()
     }
 }

@@ -4,6 +4,7 @@ use super::{Signer, config_title, label_messages, label_title};
 use crate::error::{EngineError, unless_missing};
 use crate::state::labels;
 use crate::state::observation::ObservedService;
+use crate::state::replicas::is_job;
 use crate::transport::connection::Engine;
 
 /// The labels that name the project of a config.
@@ -23,8 +24,9 @@ impl Engine {
     pub async fn sign_existing(&self, pool_key: &[u8]) -> Result<Vec<String>, EngineError> {
         let (plain, signing) = (self.without_signer(), self.without_signer());
         signing.sign_with(&Signer::new(pool_key, |_| ()));
+        // Swarm runs a job again after any change.
         let needs_mac = |found: &ObservedService| {
-            !(found.labels.contains_key(labels::MAC) || label_messages(&found.spec).is_empty() || is_job(found))
+            !(found.labels.contains_key(labels::MAC) || label_messages(&found.spec).is_empty() || is_job(&found.spec))
         };
         let mut services = plain.services(&[]).await?;
         services.retain(needs_mac);
@@ -90,7 +92,7 @@ impl Engine {
         }
         for service in self.without_signer().services(&[]).await? {
             let forged = signer.forged_labels(&service.spec);
-            if !forged.is_empty() && !is_job(&service) {
+            if !forged.is_empty() && !is_job(&service.spec) {
                 self.modify_service(&service.id, |verified| Some(verified.spec.clone()))
                     .await?;
                 removed.extend(forged.iter().map(|label| label_title(label, &service.name)));
@@ -98,10 +100,4 @@ impl Engine {
         }
         Ok(removed)
     }
-}
-
-/// Returns whether a service is a job, which Swarm runs again after any change.
-fn is_job(service: &ObservedService) -> bool {
-    let mode = service.spec.mode.as_ref();
-    mode.is_some_and(|mode| mode.replicated_job.is_some() || mode.global_job.is_some())
 }

@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use super::Transfer;
 use crate::api::services::is_empty;
-use crate::error::EngineError;
+use crate::error::{EngineError, if_exists};
 use crate::models;
 use crate::transport::connection::Engine;
 use crate::transport::request::RequestTarget;
@@ -45,11 +45,7 @@ impl Transfer<'_> {
     /// Engines with the containerd image store use another digest as the id. Images with equal
     /// layers, configuration and creation time therefore count as the same.
     pub(super) async fn present(&self, target: &Engine) -> Result<Option<String>, EngineError> {
-        let found = async |name: &str| match target.inspect_image(name).await {
-            Ok(found) => Ok(Some(found)),
-            Err(error) if error.is_not_found() => Ok(None),
-            Err(error) => Err(error),
-        };
+        let found = async |name: &str| if_exists(target.inspect_image(name).await);
         if let Some(named) = found(&self.image.reference()).await?
             && self.is_same(target, &named).await?
         {

@@ -15,7 +15,7 @@ use tokio::io::{AsyncWriteExt, WriteHalf};
 
 use super::{Chunks, STALL_LIMIT, stalled};
 use crate::api::attach::OutputReader;
-use crate::api::host_paths::EMPTY;
+use crate::api::host_paths::{EMPTY, read_only_mount};
 use crate::copy::archive_digest::sha256;
 use crate::error::{EngineError, cause_chain};
 use crate::models;
@@ -186,13 +186,6 @@ fn key_lines(hosts: usize) -> Result<Vec<String>, rcgen::Error> {
 
 fn container(image: String, network: &str, arguments: &[&str], has_lib64: bool) -> models::ContainerCreateBody {
     let paths = ["/bin", "/lib", "/usr", "/var/run/docker.sock"].into_iter();
-    let mount = |path: &str| models::Mount {
-        typ: Some(models::MountType::BIND),
-        source: Some(path.to_owned()),
-        target: Some(path.to_owned()),
-        read_only: Some(true),
-        ..Default::default()
-    };
     let strings = |words: &[&str]| Some(words.iter().map(|word| (*word).to_owned()).collect());
     models::ContainerCreateBody {
         image: Some(image),
@@ -206,7 +199,12 @@ fn container(image: String, network: &str, arguments: &[&str], has_lib64: bool) 
         host_config: Some(models::HostConfig {
             auto_remove: Some(true),
             network_mode: Some(network.to_owned()),
-            mounts: Some(paths.chain(has_lib64.then_some("/lib64")).map(mount).collect()),
+            mounts: Some(
+                paths
+                    .chain(has_lib64.then_some("/lib64"))
+                    .map(read_only_mount)
+                    .collect(),
+            ),
             tmpfs: Some([("/tmp".into(), "size=16m".into())].into()),
             readonly_rootfs: Some(true),
             cap_drop: strings(&["ALL"]),

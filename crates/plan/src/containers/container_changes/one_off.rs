@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{dependencies, provisions};
 use crate::containers::{container_spec, shared_host};
 use crate::operations::revision::Digests;
-use crate::placement::{ClaimedPort, PlacementFailure, PlacementRequest, ReplicaCount, Reservation};
+use crate::placement::{PlacementFailure, PlacementRequest, ReplicaCount, Reservation, claimed_ports};
 use crate::plan_builder::PlanBuilder;
 use crate::resources::{images, volumes};
 use crate::{ContainerPlan, OneOff, PlanError, Readiness, affinity};
@@ -118,18 +118,10 @@ fn host(
             affinity
                 .never
                 .insert(host.to_owned(), format!("volume `{name}` is on another host"));
-        } else if !observed
-            .images
-            .get(host)
-            .is_some_and(|images| images.contains_key(&image))
-        {
+        } else if !provisions::has_image(observed, host, &image) {
             *affinity.broken.entry(host.to_owned()).or_default() += 1;
         }
     }
-    let ports = service
-        .ports
-        .iter()
-        .filter_map(|port| Some((port.published?, port.protocol.as_str().to_owned())));
     let demand = PlacementRequest {
         service: &service.name,
         count: ReplicaCount::Replicas(1),
@@ -137,7 +129,7 @@ fn host(
         spread: &[],
         most_per_host: None,
         reserved: Reservation::of_service(service),
-        ports: &ports.collect::<Vec<ClaimedPort>>(),
+        ports: &claimed_ports(service),
         only: None,
         present: &BTreeMap::new(),
         affinity: affinity.only_on(&allowed, &cluster.nodes),

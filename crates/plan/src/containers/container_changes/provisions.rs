@@ -114,7 +114,7 @@ fn provide_exact(builder: &mut PlanBuilder<'_>, service: &Service, exact: ImageN
     }
 }
 
-fn has_image(observed: &Observation, host: &str, image: &ImageName) -> bool {
+pub(super) fn has_image(observed: &Observation, host: &str, image: &ImageName) -> bool {
     observed
         .images
         .get(host)

@@ -85,11 +85,7 @@ fn links(project: &Project, service: &Service) -> Vec<String> {
             format!("{to}:{}-{to}-1", project.name),
         ]
     });
-    let external = service
-        .external_links
-        .iter()
-        .map(|Link { to, alias }| format!("{to}:{alias}"));
-    own.chain(external).collect()
+    own.chain(external_links(service)).collect()
 }
 
 /// Returns the links for the engine's default bridge, which resolves only container names.
@@ -102,9 +98,10 @@ pub(super) fn links_without_network(project: &Project, service: &Service) -> Opt
             .map_or_else(|| to.clone(), |other| super::name(&project.name, other, 1));
         format!("{name}:{alias}")
     });
-    let external = service
-        .external_links
-        .iter()
-        .map(|Link { to, alias }| format!("{to}:{alias}"));
-    some_if_any(own.chain(external).collect())
+    some_if_any(own.chain(external_links(service)).collect())
+}
+
+fn external_links(service: &Service) -> impl Iterator<Item = String> {
+    let links = service.external_links.iter();
+    links.map(|Link { to, alias }| format!("{to}:{alias}"))
 }

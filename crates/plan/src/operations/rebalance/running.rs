@@ -7,10 +7,11 @@ use crate::containers::shared_host;
 use crate::data::location::Location;
 use crate::data::{self, DataSource, Ties};
 use crate::operations::in_service;
-use crate::placement::{ClaimedPort, Placer, Reservation, host_ports};
+use crate::placement::{ClaimedPort, Placer, Reservation, claimed_ports, host_ports};
 use crate::resources::anonymous_volumes;
+use crate::running_service::node_of;
 use hoist_compose::model::{DeployMode, Project, Service};
-use hoist_engine::observation::{Cluster, ObservedService, ObservedTask, TaskState};
+use hoist_engine::observation::{Cluster, ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::{Observation, labels};
 
 /// A service whose replicas may move.
@@ -53,12 +54,9 @@ pub fn running(project: &Project, observed: &Observation, cluster: &Cluster, onl
             && !data::of_service(project, service).iter().any(is_written)
     };
     let services = project.services.values().filter(wanted).filter(moves);
-    let found = services.filter_map(|service| {
-        let own = |found: &&ObservedService| found.labels.get(labels::SERVICE) == Some(&service.name);
-        match observed.services.iter().find(own) {
-            Some(found) => of_cluster(service, found, &observed.tasks, cluster),
-            None => of_containers(project, service, observed),
-        }
+    let found = services.filter_map(|service| match observed.service(&service.name) {
+        Some(found) => of_cluster(service, found, &observed.tasks, cluster),
+        None => of_containers(project, service, observed),
     });
     found.filter(|running| !running.at.is_empty()).collect()
 }
@@ -118,10 +116,6 @@ fn of_containers(project: &Project, service: &Service, observed: &Observation) -
         let number = found.labels.get(labels::CONTAINER_NUMBER)?.parse().ok()?;
         Some((number, found.host.clone()))
     });
-    let ports = service
-        .ports
-        .iter()
-        .filter_map(|port| Some((port.published?, port.protocol.as_str().to_owned())));
     Some(MovableService {
         service: service.name.clone(),
         runs_as: RunsAs::Containers,
@@ -129,7 +123,7 @@ fn of_containers(project: &Project, service: &Service, observed: &Observation) -
         spread: service.deploy.spread.clone(),
         most_per_host: service.deploy.max_replicas_per_node,
         reserved: Reservation::of_service(service),
-        ports: ports.collect(),
+        ports: claimed_ports(service),
         at: at.collect(),
     })
 }
@@ -169,8 +163,5 @@ pub fn everything<'a>(
 }
 
 fn host_of<'a>(cluster: &'a Cluster, task: &ObservedTask) -> Option<&'a str> {
-    let mut nodes = cluster.nodes.iter();
-    nodes
-        .find(|node| Some(&node.id) == task.node_id.as_ref())
-        .map(|node| node.host_name())
+    node_of(&cluster.nodes, task).map(ObservedNode::host_name)
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::plan_builder::{PlanBuilder, readiness};
 use crate::preflight::replicas::Workload;
+use crate::swarm::replicas::is_job;
 use crate::{Action, Intent, Readiness};
 use hoist_compose::model::Service;
 use hoist_engine::labels;
@@ -62,11 +63,9 @@ impl<'a> AddressUser<'a> {
 
     /// Describes a service that stays as it is. `hosts`: the number of hosts of the cluster.
     fn of_running(found: &'a ObservedService, hosts: usize) -> Self {
-        let mode = found.spec.mode.as_ref();
         // Completed replicas release their addresses.
-        let is_job = mode.is_some_and(|mode| mode.replicated_job.is_some() || mode.global_job.is_some());
         let replicas = match found.replicas {
-            _ if is_job => 0,
+            _ if is_job(&found.spec) => 0,
             Some(replicas) => usize::try_from(replicas).unwrap_or(usize::MAX),
             None => hosts,
         };

@@ -79,6 +79,11 @@ impl fmt::Display for Release {
 }
 
 impl NewerAttribute {
+    /// Returns the first engine that knows the attribute in this runtime.
+    pub(super) fn since(&self, as_containers: bool) -> Option<Since> {
+        if as_containers { self.containers } else { self.services }
+    }
+
     /// Returns the attribute without the names and lists that contain it: `volume.subpath`.
     pub fn short_name(&self) -> &'static str {
         let contained = self.attribute.rsplit(['*', ']']).next();

@@ -7,6 +7,7 @@ use crate::ServicePlan;
 use crate::engine_types::nanoseconds;
 use crate::placement::{self, Reservation};
 use crate::swarm::service_spec::ENGINES_GRACE;
+use crate::swarm::spec_parts;
 use hoist_engine::observation::{ObservedNode, ObservedTask};
 use hoist_engine::{labels, models};
 
@@ -49,13 +50,8 @@ enum Limit {
 
 /// Returns the hosts on which Swarm may start a replica.
 pub fn eligible<'a>(spec: &models::ServiceSpec, nodes: &'a [ObservedNode]) -> Vec<&'a ObservedNode> {
-    let rules = spec
-        .task_template
-        .as_ref()
-        .and_then(|own| own.placement.as_ref()?.constraints.as_deref());
-    let fits = |node: &&ObservedNode| {
-        node.ready && node.active && placement::broken(rules.unwrap_or_default(), node).is_none()
-    };
+    let rules = spec_parts::constraints(spec);
+    let fits = |node: &&ObservedNode| node.ready && node.active && placement::broken(rules, node).is_none();
     nodes.iter().filter(fits).collect()
 }
 
@@ -146,10 +142,7 @@ impl Capacity {
     pub fn pace(self, planned: &mut ServicePlan) -> Option<String> {
         let most = self.replicas.saturating_sub(self.may_gather.into());
         let (spec, batch) = (&mut planned.spec, self.spare.min(most).max(1));
-        let grace = spec
-            .task_template
-            .as_ref()
-            .and_then(|own| own.container_spec.as_ref()?.stop_grace_period);
+        let grace = spec_parts::container(spec).and_then(|own| own.stop_grace_period);
         let stop = grace
             .unwrap_or(nanoseconds(ENGINES_GRACE))
             .saturating_add(nanoseconds(BEFORE_SIGNAL));

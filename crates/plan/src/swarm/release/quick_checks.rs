@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::engine_types::nanoseconds;
 use crate::preflight::engine_versions::attributes::{Release, START_INTERVAL};
+use crate::swarm::spec_parts;
 use hoist_compose::model::Service;
 use hoist_engine::labels::CHECK_DEFAULTS;
 use hoist_engine::models::{HealthConfig, ServiceSpec, TaskSpecContainerSpec};
@@ -43,17 +44,10 @@ fn stated(value: Option<i64>) -> Option<i64> {
     value.filter(|own| *own > 0)
 }
 
-fn container(spec: &mut ServiceSpec) -> &mut TaskSpecContainerSpec {
-    spec.task_template
-        .get_or_insert_default()
-        .container_spec
-        .get_or_insert_default()
-}
-
 /// Sets what neither the file nor the image states. `start_interval` acts only during `start_period`, which
 /// gets the time within which a replica has to be healthy without it.
 pub fn add(spec: &mut ServiceSpec, of_image: &HealthConfig) {
-    let container = container(spec);
+    let container = spec_parts::container_mut(spec);
     remove(container);
     let mut own = container.health_check.clone().unwrap_or_default();
     let merged = HealthConfig {
@@ -94,14 +88,10 @@ pub(crate) fn remove(container: &mut TaskSpecContainerSpec) {
 
 /// Takes over those of the running replicas, for a change that must not replace them.
 pub(crate) fn keep(spec: &mut ServiceSpec, running: &ServiceSpec) {
-    let running = running
-        .task_template
-        .as_ref()
-        .and_then(|own| own.container_spec.as_ref());
-    if let Some(running) = running
+    if let Some(running) = spec_parts::container(running)
         && let Some(keys) = running.labels.as_ref().and_then(|own| own.get(CHECK_DEFAULTS))
     {
-        let container = container(spec);
+        let container = spec_parts::container_mut(spec);
         container.health_check.clone_from(&running.health_check);
         container
             .labels
@@ -133,16 +123,16 @@ mod tests {
             (check("", 0, 0), check("", 0, 0), (None, None)),
         ] {
             let mut spec = ServiceSpec::default();
-            container(&mut spec).health_check = Some(of_file.clone());
+            spec_parts::container_mut(&mut spec).health_check = Some(of_file.clone());
             add(&mut spec, &of_image);
-            let sent = container(&mut spec).health_check.clone().unwrap();
+            let sent = spec_parts::container_mut(&mut spec).health_check.clone().unwrap();
             assert_eq!(
                 (sent.start_interval, sent.start_period),
                 expected,
                 "{of_file:?} {of_image:?}"
             );
-            remove(container(&mut spec));
-            assert_eq!(container(&mut spec).health_check, Some(of_file));
+            remove(spec_parts::container_mut(&mut spec));
+            assert_eq!(spec_parts::container_mut(&mut spec).health_check, Some(of_file));
         }
     }
 }

@@ -9,8 +9,8 @@ use crate::preflight::engine_versions;
 use crate::resources::{anonymous_volumes, host_paths, images};
 use crate::swarm::release::{Release, quick_checks};
 use crate::swarm::replicas::{self, Replicas};
-use crate::swarm::service_spec;
 use crate::swarm::{pin, runtime, stopped, update_order};
+use crate::swarm::{service_spec, spec_parts};
 use crate::{
     Action, Consequence, Difference, PlanError, Readiness, Reason, ServicePlan, comparison, data, ingress, placement,
     pre_start,
@@ -322,11 +322,7 @@ fn what_changed(
     if !differences.is_empty() {
         return Some(differences.into());
     }
-    let pinned = planned
-        .spec
-        .labels
-        .as_ref()
-        .and_then(|labels| labels.get(labels::PINNED_TO));
+    let pinned = spec_parts::label(&planned.spec, labels::PINNED_TO);
     // The new constraint would run a completed service again. Its next run starts on the right host
     // anyway.
     if running.labels.get(labels::PINNED_TO) != pinned && !ended {

@@ -4,7 +4,7 @@ use super::placed::PlacedService;
 use crate::operations::rebalance;
 use crate::plan_builder::PlanBuilder;
 use crate::resources::images;
-use crate::swarm::stopped;
+use crate::swarm::{spec_parts, stopped};
 use crate::{PlanError, ingress};
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{labels, models};
@@ -44,8 +44,6 @@ fn scaled(running: &ObservedService, replicas: u64) -> models::ServiceSpec {
         own.remove(labels::REPLICAS_BEFORE);
         own.remove(labels::REPLICAS_MOVING);
     }
-    if let Some(replicated) = spec.mode.as_mut().and_then(|mode| mode.replicated.as_mut()) {
-        replicated.replicas = i64::try_from(replicas).ok();
-    }
+    spec_parts::set_replicas(&mut spec, replicas);
     spec
 }
