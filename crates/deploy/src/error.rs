@@ -302,14 +302,25 @@ impl Interrupted {
 impl DeployError {
     /// Returns the error of a command that has failed at one of `total` hosts.
     pub(crate) fn of_host(host: &str, error: HostFailureCause, total: usize) -> DeployError {
-        let host = host.to_owned();
         match error {
             HostFailureCause::Interrupted => Interrupted.during(&format!("host `{host}`")),
-            error => DeployError::Hosts {
-                failed: vec![HostFailure { host, error }],
-                total,
-                then: None,
-            },
+            error => DeployError::of_hosts(vec![HostFailure::new(host, error)], total),
+        }
+    }
+
+    pub(crate) fn of_hosts(failed: Vec<HostFailure>, total: usize) -> DeployError {
+        DeployError::Hosts {
+            failed,
+            total,
+            then: None,
+        }
+    }
+
+    pub(crate) fn content(kind: &'static str, key: impl ToString, reason: impl ToString) -> DeployError {
+        DeployError::Content {
+            kind,
+            key: key.to_string(),
+            reason: reason.to_string(),
         }
     }
 }
@@ -357,6 +368,17 @@ fn not_upgraded(service: &str, decision: Decision, state: Option<UpgradeState>, 
 pub struct HostFailure {
     pub host: String,
     pub error: HostFailureCause,
+}
+
+impl HostFailure {
+    pub(crate) fn new(host: &str, error: HostFailureCause) -> HostFailure {
+        let host = host.to_owned();
+        HostFailure { host, error }
+    }
+
+    pub(crate) fn is_interruption(&self) -> bool {
+        matches!(self.error, HostFailureCause::Interrupted)
+    }
 }
 
 /// The reason why an operation on a host failed.

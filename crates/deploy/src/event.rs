@@ -394,6 +394,18 @@ impl Events {
         }
     }
 
+    /// Reports the progress of an image.
+    pub(crate) fn image(&self, image: impl ToString, progress: ImageProgress) {
+        let image = image.to_string();
+        self.emit(Event::Image { image, progress });
+    }
+
+    /// Reports the progress of a network, volume, config, secret or path.
+    pub(crate) fn resource(&self, kind: ResourceKind, name: &str, progress: ResourceProgress) {
+        let name = name.to_owned();
+        self.emit(Event::Resource { kind, name, progress });
+    }
+
     /// Reports the progress of a container.
     pub fn container(&self, name: &str, host: &str, progress: ContainerProgress) {
         self.emit(Event::Container {

@@ -289,7 +289,8 @@ impl Lock {
                 Attempt::Taken { from } => {
                     // A pool has no history, and the lock of the project tells of the same command.
                     if let Some(from) = from.filter(|_| !self.is_of_pool()) {
-                        self.note(format!("took over the lock of {from}: that command no longer runs"));
+                        let note = format!("took over the lock of {from}: that command no longer runs");
+                        self.operator.events.note(note);
                         let reason = "its process ended before the change was complete".to_owned();
                         self.keep(engines, &from, from.since.clone(), FailedResult::Interrupted, reason)
                             .await;
@@ -309,7 +310,7 @@ impl Lock {
                 ),
             };
             if last_note.as_ref() != Some(&note) {
-                self.note(note.clone());
+                self.operator.events.note(note.clone());
             }
             last_note = Some(note);
             self.pause().await?;
@@ -405,10 +406,6 @@ impl Lock {
         let subject = format!("waiting for the lock of {}", locked_subject(&self.project));
         let pause = interruptible(&self.stop, tokio::time::sleep(POLL_INTERVAL));
         pause.await.map_err(|stop| stop.during(&subject))
-    }
-
-    fn note(&self, message: String) {
-        self.operator.events.note(message);
     }
 }
 

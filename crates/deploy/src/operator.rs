@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
 use self::running::Audit;
-use super::error::DeployError;
+use super::error::{DeployError, HostFailure, HostFailureCause};
 use super::event::{Event, Events, HostProgress, ImageProgress};
 use crate::polling::{Interrupted, Wait, interruptible};
 use hoist_bootstrap::pki::{CaAccess, CertificateStore};
@@ -184,6 +184,13 @@ impl Operator {
             host: host.to_owned(),
             progress,
         });
+    }
+
+    /// Reports that a host has failed, and returns its failure.
+    pub(crate) fn report_failure(&self, host: &str, error: HostFailureCause) -> HostFailure {
+        let reason = cause_chain(&error);
+        self.report_host(host, HostProgress::Failed { reason });
+        HostFailure::new(host, error)
     }
 
     /// Returns the engine that builds images and sends them to hosts, if it answers.

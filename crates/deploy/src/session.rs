@@ -259,12 +259,8 @@ impl Session {
     /// Plans the changes from the observed state to the requested one.
     pub(super) fn plan(&self, observed: &Observation, intent: &Intent) -> Result<Plan, DeployError> {
         if let Some(file) = self.project.encrypted.sealed_files.first().filter(|_| !self.is_dry_run) {
-            let reason = "this command has not decrypted it, so it deploys no service".to_owned();
-            return Err(DeployError::Content {
-                kind: "environment file",
-                key: file.clone(),
-                reason,
-            });
+            let reason = "this command has not decrypted it, so it deploys no service";
+            return Err(DeployError::content("environment file", file, reason));
         }
         let intent = if self.is_dry_run {
             intent

@@ -23,6 +23,7 @@ use crate::polling::{Wait, interruptible};
 use crate::step_context::container_watch::ContainerWatch;
 use crate::step_context::definitions::Definitions;
 use hoist_compose::{Project, Service};
+use hoist_engine::observation::ObservedTask;
 use hoist_engine::transfer::{BlockedRecord, TransferOptions};
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Logins};
 use hoist_hosts::Host;
@@ -121,6 +122,11 @@ impl StepContext {
     /// The host did not answer when this run began.
     pub(super) fn engine(&self, host: &str) -> Result<&Engine, EngineError> {
         engine_of(&self.engines, host)
+    }
+
+    /// Returns the engine of a task's host, if the task has one and that has answered.
+    pub(super) async fn engine_of_task(&self, task: &ObservedTask) -> Option<&Engine> {
+        self.engines.hosts.get(&self.tasks.host_of(task).await?)
     }
 
     /// Returns the operator's own engine if it answers, also in a command that has not asked for it.

@@ -1,6 +1,6 @@
 //! Collects what the build of a service needs from the project and from this machine.
 
-use crate::event::{Event, Events, ImageProgress};
+use crate::event::{Events, ImageProgress};
 use crate::state::contents::content_of;
 use hoist_compose::model::{Build, NamedContext};
 use hoist_compose::{Project, Service};
@@ -53,13 +53,8 @@ pub(crate) async fn read(
 
 /// Returns a function that emits the messages of a build as events.
 pub(crate) fn reporter(events: &Events, image: &ImageName) -> impl Fn(BuildEvent) + Sync {
-    move |message| {
-        events.emit(match message {
-            BuildEvent::Line(line) => Event::Image {
-                image: image.to_string(),
-                progress: ImageProgress::Output { line },
-            },
-            BuildEvent::Warning(message) => Event::Warning { message, hint: None },
-        });
+    move |message| match message {
+        BuildEvent::Line(line) => events.image(image, ImageProgress::Output { line }),
+        BuildEvent::Warning(message) => events.warn(message),
     }
 }

@@ -1,6 +1,6 @@
 //! Runs `audit`.
 
-use super::manage_hosts::needs_groups;
+use super::manage_hosts::{needs_groups, no_hosts};
 use crate::error::DeployError;
 use crate::operator::Operator;
 use crate::pool;
@@ -16,10 +16,6 @@ pub async fn read(project: &Project, operator: &Operator) -> Result<Log, DeployE
     needs_groups(project)?;
     let name = &project.pool.name;
     let pool = pool::reached(project, operator).await?;
-    let manager = pool
-        .engines
-        .manager
-        .clone()
-        .ok_or_else(|| DeployError::NoHosts { pool: name.clone() })?;
+    let manager = pool.engines.manager.clone().ok_or_else(|| no_hosts(project))?;
     Ok(AuditChain::new(manager, &operator.state, name).read().await?)
 }

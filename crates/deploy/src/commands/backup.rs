@@ -132,7 +132,7 @@ async fn list_on_spare_host(session: &Session) -> Result<Vec<Snapshot>, DeployEr
 async fn snapshots(scratch: &Scratch<'_>, observed: &Observation) -> Result<Vec<Snapshot>, DeployError> {
     let project = &scratch.context.project;
     let (action, tag) = ("list the backups", jobs::tag("project", &project.name));
-    let ended = scratch.run_script(&["hoist-list", &tag], Vec::new()).await?;
+    let ended = scratch.run_script(&["hoist-list", &tag], Vec::new(), None).await?;
     if let (NO_REPOSITORY, Some(backup)) = (ended.code, &project.backup) {
         let state = JobState::of_backups(&observed.unattended.states, &project.name);
         let (repository, is_expected) = (

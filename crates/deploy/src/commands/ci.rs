@@ -198,9 +198,5 @@ async fn admit(
 }
 
 fn unusable(name: &str, error: &std::io::Error) -> DeployError {
-    DeployError::Content {
-        kind: "pipeline",
-        key: name.to_owned(),
-        reason: error.to_string(),
-    }
+    DeployError::content("pipeline", name, error)
 }

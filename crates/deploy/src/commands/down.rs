@@ -346,18 +346,9 @@ fn check_all_answer(pool: &pool::Pool, observed: &Observation) -> Result<(), Dep
 fn check_named(project: &Project, observed: &Observation, what: &plan::DownPlanOptions) -> Result<(), DeployError> {
     let mut known: indexmap::IndexSet<&String> = project.services.keys().collect();
     if what.whole {
-        known.extend(
-            observed
-                .services
-                .iter()
-                .filter_map(|found| found.labels.get(labels::SERVICE)),
-        );
-        known.extend(
-            observed
-                .containers
-                .iter()
-                .filter_map(|found| found.labels.get(labels::SERVICE)),
-        );
+        let services = observed.services.iter().map(|found| &found.labels);
+        let all = services.chain(observed.containers.iter().map(|found| &found.labels));
+        known.extend(all.filter_map(|own| own.get(labels::SERVICE)));
     }
     match what.services.iter().find(|service| !known.contains(service)) {
         Some(service) => Err(DeployError::NoSuchService {

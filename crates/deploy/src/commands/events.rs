@@ -44,12 +44,9 @@ pub async fn read(
         }
     };
     let label = selection.label();
-    let engines = pool
-        .engines
-        .hosts
-        .values()
-        .filter(|engine| selection.has_host(&engine.name));
-    let outcomes = join_all(engines.map(|engine| read_host(engine, &label, operator, since, until, &receive))).await;
+    let engines = selection.engines(&pool).hosts;
+    let read = |engine| read_host(engine, &label, operator, since, until, &receive);
+    let outcomes = join_all(engines.values().map(read)).await;
     let mut past = past.take();
     past.sort_by_key(|event| event.at);
     past.iter().for_each(&show);

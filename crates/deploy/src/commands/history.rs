@@ -1,5 +1,6 @@
 //! Lists, compares and prunes the revisions of a project, and rolls a project back to one of them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::up::FromFile;
@@ -13,8 +14,7 @@ use crate::state::digest_key;
 use crate::state::revisions::{self, Revisions};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use hoist_base::difference::confidential::SecretValues;
-use hoist_compose::model::DeployMode;
-use hoist_compose::model::{FileObject, FileReference, FileSource};
+use hoist_compose::model::{FileObject, FileSource};
 use hoist_compose::{Project, Service};
 use hoist_engine::error::Logged;
 use hoist_engine::{ImageName, labels, observe};
@@ -23,6 +23,7 @@ use hoist_plan::operations::revision::{
     encrypted, hooks,
 };
 use hoist_plan::swarm::runtime::{self, Runtime};
+use hoist_plan::swarm::service_changes;
 use hoist_plan::{Intent, Plan};
 
 /// The recorded changes of a project. Each list starts with the oldest.
@@ -264,12 +265,8 @@ pub(super) async fn restore(
     lock: &Lock,
 ) -> Result<(), DeployError> {
     let (former, contents, intent) = former(project, operator, pool, number, false).await?;
-    let command = Command {
-        project: &Arc::new(former),
-        operator,
-        name: Some("rollback"),
-        words,
-    };
+    let former = Arc::new(former);
+    let command = Command::new(&former, operator, Some("rollback"), words);
     let planner = FromFile {
         intent: &intent,
         contents: Some(&contents),
@@ -343,10 +340,7 @@ async fn former(
 pub fn intent_of(former: &Project, revision: &Revision) -> Intent {
     let services = &revision.applied.services;
     // Revisions count the containers of global services too, but these cannot be scaled.
-    let is_global = |name: &String| {
-        let mode = former.services.get(name).map(|service| service.deploy.mode);
-        matches!(mode, Some(DeployMode::Global | DeployMode::GlobalJob))
-    };
+    let is_global = |name: &String| former.services.get(name).is_some_and(service_changes::is_global);
     let replicas = |(name, applied): (&String, &AppliedService)| {
         Some((name.clone(), applied.replicas.filter(|_| !is_global(name))?))
     };
@@ -370,11 +364,7 @@ fn find<'a>(project: &Project, revisions: &'a [Revision], number: u64) -> Result
 }
 
 fn differences(project: &str, old: Side<'_>, new: Side<'_>) -> Result<Vec<DiffSection>, DeployError> {
-    revision::differences(old, new).map_err(|reason| DeployError::Content {
-        kind: "revision",
-        key: project.to_owned(),
-        reason,
-    })
+    revision::differences(old, new).map_err(|reason| DeployError::content("revision", project, reason))
 }
 
 /// Returns the project as it was last deployed, if that revision exists and can be read.
@@ -388,25 +378,17 @@ pub(crate) async fn last_applied(project: &Project, operator: &Operator, pool: &
 /// get their contents from files.
 fn recall_contents(former: &mut Project, revision: &Revision) {
     let is_placed = |service: &&Service| !matches!(runtime::of(former, service), Ok(Runtime::Service));
-    let placed = former.services.values().filter(is_placed);
-    let placed: Vec<String> = placed.map(|service| service.name.clone()).collect();
-    let in_containers = |references: fn(&Service) -> &Vec<FileReference>, services: &[&Service], key: &str| {
-        let uses = |service: &&&Service| references(service).iter().any(|reference| reference.source == key);
-        let mut users = services.iter().filter(uses);
-        users.any(|service| placed.contains(&service.name))
-    };
-    let services: Vec<&Service> = former.services.values().collect();
-    let (mut configs, mut secrets) = (former.configs.clone(), former.secrets.clone());
-    for (all, names, references) in [
-        (
-            &mut configs,
-            &revision.applied.configs,
-            (|service| &service.configs) as fn(&Service) -> &Vec<FileReference>,
-        ),
-        (&mut secrets, &revision.applied.secrets, |service| &service.secrets),
+    let (mut configs, mut secrets) = (BTreeSet::new(), BTreeSet::new());
+    for service in former.services.values().filter(is_placed) {
+        configs.extend(service.configs.iter().map(|reference| reference.source.clone()));
+        secrets.extend(service.secrets.iter().map(|reference| reference.source.clone()));
+    }
+    for (all, names, in_containers) in [
+        (&mut former.configs, &revision.applied.configs, configs),
+        (&mut former.secrets, &revision.applied.secrets, secrets),
     ] {
-        for (key, object) in all.iter_mut() {
-            if let (Some(name), false) = (names.get(key), in_containers(references, &services, key)) {
+        for (key, object) in all.iter_mut().filter(|(key, _)| !in_containers.contains(*key)) {
+            if let Some(name) = names.get(key) {
                 *object = FileObject {
                     name: name.clone(),
                     external: true,
@@ -416,8 +398,6 @@ fn recall_contents(former: &mut Project, revision: &Revision) {
             }
         }
     }
-    former.configs = configs;
-    former.secrets = secrets;
 }
 
 /// Returns the names that configs and secrets with their current contents have in the cluster.

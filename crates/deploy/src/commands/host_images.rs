@@ -1,19 +1,16 @@
 //! Runs `image ls`, `image push`, `image rm` and `image prune` on the selected hosts.
 
-use std::sync::Arc;
-
 use futures_util::future::{BoxFuture, join_all, try_join_all};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 pub use crate::steps::images::pruning::Pruned;
 
-use super::selection::{Selection, unless_failed};
+use super::selection::{Selection, answered, unless_failed};
 use crate::error::{DeployError, StepFailure};
 use crate::lock;
 use crate::operator::Operator;
 use crate::pool::Pool;
 use crate::state::{audit, brought_images, command_text};
-use crate::step_context::{StepContext, engine_of};
 use crate::steps::images;
 use crate::steps::images::pruning::{self, NeededImages};
 use hoist_compose::model::ImagePruning;
@@ -35,15 +32,6 @@ pub struct HostImage {
     pub in_use: bool,
 }
 
-/// Returns the engines of the selected hosts, and the errors of those that have no connection.
-fn selected(selection: &Selection, pool: &Pool) -> (Engines, Vec<EngineError>) {
-    let mut engines = pool.engines.clone();
-    engines.hosts.retain(|host, _| selection.has_host(host));
-    let hosts = pool.hosts.iter().filter(|host| selection.has_host(&host.name));
-    let failures = hosts.filter_map(|host| engine_of(&engines, &host.name).err()).collect();
-    (engines, failures)
-}
-
 /// Lists the images of the hosts, the newest of each host first. Also returns the errors of hosts
 /// that did not answer.
 ///
@@ -55,15 +43,10 @@ pub async fn list(
     operator: &Operator,
 ) -> Result<(Vec<HostImage>, Vec<EngineError>), DeployError> {
     let pool = selection.connect(operator).await?;
-    let (engines, mut failures) = selected(selection, &pool);
+    let (engines, mut failures) = selection.connections(&pool);
     let needed = NeededImages::read(&selection.project, operator, &engines).await?;
-    let mut all = Vec::new();
-    for outcome in join_all(engines.hosts.values().map(|engine| list_on(engine, &needed))).await {
-        match outcome {
-            Ok(images) => all.extend(images),
-            Err(error) => failures.push(error),
-        }
-    }
+    let outcomes = join_all(engines.hosts.values().map(|engine| list_on(engine, &needed))).await;
+    let all = answered(outcomes, &mut failures);
     Ok((all, failures))
 }
 
@@ -103,7 +86,7 @@ pub fn push<'a>(
         let work = async {
             let source = operator.local_engine()?;
             let pool = selection.connect(operator).await?;
-            let (engines, failures) = selected(selection, &pool);
+            let (engines, failures) = selection.connections(&pool);
             let mut sendable = Vec::new();
             for name in names {
                 let image = ImageName::parse(name);
@@ -123,7 +106,7 @@ pub fn push<'a>(
             if dry_run {
                 return Ok(hosts);
             }
-            let context = StepContext::new(Arc::clone(&selection.project), operator, engines, None, Arc::default());
+            let context = selection.step_context(operator, engines);
             let mut failed = Vec::new();
             for (image, id) in sendable {
                 let subject = format!("image `{image}`");
@@ -212,13 +195,7 @@ pub async fn remove(
                 let found = found.map(|(name, id)| (name, engine.clone(), in_use.contains(&id), id));
                 Ok::<Vec<_>, EngineError>(found.collect())
             };
-            let mut found = Vec::new();
-            for outcome in join_all(engines.hosts.values().map(find)).await {
-                match outcome {
-                    Ok(images) => found.extend(images),
-                    Err(error) => failures.push(error),
-                }
-            }
+            let found = answered(join_all(engines.hosts.values().map(find)).await, &mut failures);
             for name in names {
                 let copies = || found.iter().filter(|(own, ..)| *own == name);
                 let users = copies().filter(|(_, _, in_use, _)| *in_use);
@@ -287,7 +264,7 @@ pub fn prune<'a>(
     })
 }
 
-/// Runs `work` with the result of [`selected`]. Holds the project's lock, except in a dry run.
+/// Runs `work` with the result of [`Selection::connections`]. Holds the project's lock, except in a dry run.
 async fn changing<T>(
     selection: &Selection,
     operator: &Operator,
@@ -300,7 +277,7 @@ async fn changing<T>(
         if !dry_run {
             lock.take(&pool).await?;
         }
-        let (engines, failures) = selected(selection, &pool);
+        let (engines, failures) = selection.connections(&pool);
         work(&engines, failures, operator).await
     })
     .await

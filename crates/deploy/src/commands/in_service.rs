@@ -6,7 +6,7 @@
 
 mod cluster;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::history;
@@ -19,6 +19,7 @@ use crate::pipeline::{self, Command, Locking, Planned};
 use crate::pool::ports;
 use crate::pool::{self, Pool};
 use crate::session::{Session, until_hosts_answer};
+use crate::state::command_text;
 use crate::state::revisions::Revisions;
 use crate::step_context::StepContext;
 use crate::steps::{ingress, previous_containers, previous_version};
@@ -46,10 +47,7 @@ pub fn decide<'a>(
     services: &'a [String],
 ) -> LocalBoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
-        let words = [decision.as_str()]
-            .into_iter()
-            .chain(services.iter().map(String::as_str));
-        let words = words.collect::<Vec<_>>().join(" ");
+        let words = command_text::of(decision.as_str(), &[], services);
         lock::while_holding(&project.name, operator, &words, async |lock, operator| {
             if decision == Decision::RollBack && services.is_empty() {
                 let pool = lock.reach(&project, operator).await?;
@@ -289,14 +287,12 @@ fn choose(observed: &Observation, decision: Decision, named: &[String]) -> Resul
     }
     let fitting = states.into_iter().filter(|(_, state)| decision.fits(*state));
     let mut chosen: Vec<String> = fitting.map(|(service, _)| service).collect();
-    if !named.is_empty() {
-        let named: BTreeSet<&String> = named.iter().collect();
-        chosen.retain(|service| named.contains(service));
-    }
+    chosen.retain(|service| named.is_empty() || named.contains(service));
     Ok(chosen)
 }
 
-fn runs(observed: &Observation, service: &str) -> bool {
+/// Returns whether a service has a Swarm service or replicas.
+pub(super) fn runs(observed: &Observation, service: &str) -> bool {
     let services = observed.services.iter().map(|found| &found.labels);
     let mut all = services.chain(observed.replica_containers().map(|found| &found.labels));
     all.any(|found| found.get(labels::SERVICE).is_some_and(|found| found == service))

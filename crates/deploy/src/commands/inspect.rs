@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
-use crate::commands::selection::{Replica, SelectedContainers, Selection};
+use crate::commands::selection::{Replica, SelectedContainers, Selection, answered};
 use crate::error::DeployError;
 use crate::pool::Pool;
 use hoist_engine::activity::{ContainerUsage, ProcessColumns};
@@ -89,12 +89,8 @@ pub async fn volumes(selection: &Selection, pool: &Pool) -> Result<InspectReport
         selection.services.is_empty() || mounted.any(|mounted| mounted.name == volume.name)
     };
     let (label, is_wanted) = (&selection.label(), &is_wanted);
-    let engines = pool
-        .engines
-        .hosts
-        .values()
-        .filter(|engine| selection.has_host(&engine.name));
-    let asked = engines.map(|engine| async move {
+    let engines = selection.engines(pool).hosts;
+    let asked = engines.values().map(|engine| async move {
         let engine = engine.with_timeout(ANSWER_LIMIT);
         let mut rows = Vec::new();
         for volume in engine.volumes(&[label]).await?.into_iter().filter(is_wanted) {
@@ -107,13 +103,8 @@ pub async fn volumes(selection: &Selection, pool: &Pool) -> Result<InspectReport
         }
         Ok::<_, EngineError>(rows)
     });
-    let (mut rows, mut failures) = (Vec::<LocatedVolume>::new(), Vec::new());
-    for answer in join_all(asked).await {
-        match answer {
-            Ok(found) => rows.extend(found),
-            Err(error) => failures.push(error),
-        }
-    }
+    let mut failures = Vec::new();
+    let mut rows = answered(join_all(asked).await, &mut failures);
     rows.sort_by(|one, other| one.volume.name.cmp(&other.volume.name));
     Ok(InspectReport { rows, failures })
 }

@@ -248,6 +248,11 @@ pub fn needs_groups(project: &Project) -> Result<(), DeployError> {
     Ok(())
 }
 
+pub(super) fn no_hosts(project: &Project) -> DeployError {
+    let pool = project.pool.name.clone();
+    DeployError::NoHosts { pool }
+}
+
 pub fn finished(command: &'static str, project: &Project, operator: &Operator, changes: usize, started: Instant) {
     operator.events.emit(Event::Finished {
         command,

@@ -136,11 +136,7 @@ fn has_answered(host: &str, observed: &Observation) -> bool {
 }
 
 fn host_state(host: &str, observed: &Observation) -> &'static str {
-    match observed
-        .cluster
-        .as_ref()
-        .and_then(|cluster| ObservedNode::of_host(&cluster.nodes, host))
-    {
+    match ObservedNode::of_host(observed.nodes(), host) {
         Some(node) if !node.ready => "down",
         _ if !has_answered(host, observed) => "no answer",
         Some(node) if !node.active => "drained",

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use crate::data::paths;
 use crate::error::{DeployError, StepError};
-use crate::event::{Event, ResourceKind, ResourceProgress, ServiceProgress};
+use crate::event::{ResourceKind, ResourceProgress, ServiceProgress};
 use crate::lock::held::Held;
 use crate::step_context::StepContext;
 
@@ -56,12 +56,8 @@ pub fn move_volume<'a>(
 ) -> LocalBoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
         check(&project)?;
-        let command = Command {
-            project: &project,
-            operator,
-            name: Some("volumes move"),
-            words: &format!("volumes move {volume} {to}"),
-        };
+        let words = format!("volumes move {volume} {to}");
+        let command = Command::new(&project, operator, Some("volumes move"), &words);
         command.change(&Moving { volume, to }).await
     })
 }
@@ -247,7 +243,7 @@ impl RunningMove<'_> {
         for moving_volume in &self.planned.volumes {
             match &moving_volume.stage {
                 Stage::Copy { from, discard } => self.copy(moving_volume, from, *discard).await?,
-                Stage::Return { unfinished } => self.discard(moving_volume, unfinished).await?,
+                Stage::Return { unfinished } => self.remove(self.context.engine(unfinished)?, moving_volume).await?,
                 Stage::Copied { .. } | Stage::OnTarget => {}
             }
         }
@@ -316,10 +312,6 @@ impl RunningMove<'_> {
         }
     }
 
-    async fn discard(&self, moving_volume: &MovingVolume, host: &str) -> Result<(), DeployError> {
-        self.remove(self.context.engine(host)?, moving_volume).await
-    }
-
     /// Removes each old copy and then its marker, which has no meaning without both copies.
     async fn clean_up(&self) -> Result<(), DeployError> {
         for moving_volume in &self.planned.volumes {
@@ -353,11 +345,8 @@ impl RunningMove<'_> {
     }
 
     fn report_progress(&self, moving_volume: &MovingVolume, progress: ResourceProgress) {
-        self.context.events.emit(Event::Resource {
-            kind: ResourceKind::Volume,
-            name: moving_volume.name.clone(),
-            progress,
-        });
+        let name = &moving_volume.name;
+        self.context.events.resource(ResourceKind::Volume, name, progress);
     }
 
     fn interrupted(&self) -> DeployError {

@@ -12,7 +12,7 @@ use futures_util::future::{BoxFuture, join_all};
 
 use self::host_patches::PatchRequest;
 use self::reboot_record::RebootRecord;
-use crate::commands::manage_hosts::{ended, finished, interrupted, named, needs_groups};
+use crate::commands::manage_hosts::{ended, finished, interrupted, named, needs_groups, no_hosts};
 use crate::error::EngineRefusal;
 use crate::error::{DeployError, HostFailure};
 use crate::event::{Event, HostProgress};
@@ -262,9 +262,7 @@ fn chosen(project: &Project, survey: &PoolSurvey, names: &[String]) -> Result<Ve
         return Ok(named(project, &survey.existing, names)?.into_iter().cloned().collect());
     }
     match survey.existing.is_empty() {
-        true => Err(DeployError::NoHosts {
-            pool: project.pool.name.clone(),
-        }),
+        true => Err(no_hosts(project)),
         false => Ok(survey.existing.clone()),
     }
 }
@@ -323,11 +321,7 @@ fn pool_of(project: &Project, survey: &PoolSurvey, hosts: &[Host]) -> Result<Poo
     }
     Ok(Pool {
         hosts: survey.existing.clone(),
-        engines: survey.engines.clone(),
-        nodes: survey.nodes.clone(),
-        failed: Vec::new(),
-        changed: 0,
-        tunnels: survey.tunnels.clone(),
+        ..survey.as_it_is()
     })
 }
 

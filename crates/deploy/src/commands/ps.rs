@@ -167,7 +167,7 @@ fn container_row(container: &ObservedContainer) -> ReplicaStatus {
 }
 
 fn task_row(service: &ObservedService, task: &ObservedTask, observed: &Observation) -> ReplicaStatus {
-    let mut nodes = observed.cluster.iter().flat_map(|cluster| &cluster.nodes);
+    let mut nodes = observed.nodes().iter();
     let node = nodes.find(|node| Some(&node.id) == task.node_id.as_ref());
     let found = observed
         .replicas

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
+use super::manage_hosts::named;
 use super::ps::{self, MeshPorts, ReplicaStatus};
 use crate::commands::lists::{self, HostStatus, VolumeStatus};
 use crate::commands::selection::Selection;
@@ -236,15 +237,8 @@ async fn ask_again(survey: &mut PoolSurvey) {
 /// [`DeployError::NoSuchHost`] with the names of the existing hosts.
 pub async fn host(project: &Project, operator: &Operator, name: &str) -> Result<Host, DeployError> {
     let hosts = pool::survey_unchecked(project, operator).await?.existing;
-    let known = hosts.iter().map(|host| host.name.clone()).collect();
-    hosts
-        .into_iter()
-        .find(|host| host.name == name)
-        .ok_or_else(|| DeployError::NoSuchHost {
-            host: name.to_owned(),
-            pool: project.pool.name.clone(),
-            known,
-        })
+    let found = named(project, &hosts, &[name.to_owned()])?;
+    Ok(found[0].clone())
 }
 
 /// Only SSH knows the aliases of its configuration, so they are no addresses of published ports.

@@ -13,6 +13,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
+use super::manage_hosts::needs_groups;
 use super::up;
 use crate::data::paths;
 use crate::error::{DeployError, StepError};
@@ -28,8 +29,7 @@ use crate::session::Session;
 use crate::steps::images::from_hosts;
 use crate::wait::condition::{all_run_once, is_alive, none_stopping};
 use hoist_compose::Project;
-use hoist_engine::observation::{Cluster, ObservedNode, ObservedService, ObservedTask, TaskState};
-use hoist_engine::transfer::transfer;
+use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
 use hoist_engine::{Engine, EngineError, Engines, Observation, Progress, labels};
 use hoist_plan::data;
 use hoist_plan::operations::rebalance::{self, ExcludedNode, ReplicaMove, RunsAs};
@@ -138,12 +138,7 @@ async fn make_moves(
             placed.insert((service.clone(), *number), to.clone());
             continue;
         };
-        let at = ClusterService {
-            id,
-            cluster: observed.cluster.as_ref(),
-            engines: &session.pool.engines,
-        };
-        let left = leave(&context, &at, one).await;
+        let left = leave(&context, id, observed.nodes(), one).await;
         left.map_err(|error| error.of_service(service))?;
     }
     if !placed.is_empty() {
@@ -187,12 +182,7 @@ pub fn moves<'a>(
 
 fn check(project: &Project, services: &[String]) -> Result<(), DeployError> {
     up::check_named(project, services)?;
-    match project.hosts.is_empty() {
-        true => Err(DeployError::NoGroups {
-            project: project.name.clone(),
-        }),
-        false => Ok(()),
-    }
+    needs_groups(project)
 }
 
 /// Restores services that an interrupted run left with a temporary constraint, and waits until all
@@ -218,38 +208,25 @@ async fn restore_previous(manager: &Engine, service: &str) -> Result<(), EngineE
     manager.modify_service(service, back).await.map(drop)
 }
 
-/// A Swarm service and the cluster that it runs in.
-struct ClusterService<'a> {
-    id: &'a str,
-    cluster: Option<&'a Cluster>,
-    engines: &'a Engines,
-}
-
-impl ClusterService<'_> {
-    fn node(&self, host: &str) -> Option<&str> {
-        ObservedNode::of_host(&self.cluster?.nodes, host).map(|node| node.id.as_str())
-    }
-}
-
 /// Moves one replica of a Swarm service off its host. Waits until it is up elsewhere and stopped
 /// here.
-async fn leave(context: &StepContext, at: &ClusterService<'_>, one: &ReplicaMove) -> Result<(), StepError> {
+async fn leave(context: &StepContext, id: &str, nodes: &[ObservedNode], one: &ReplicaMove) -> Result<(), StepError> {
     let manager = context.manager()?;
-    let (Some(node), Some(found)) = (at.node(&one.from), manager.service(at.id).await?) else {
+    let (Some(node), Some(found)) = (ObservedNode::of_host(nodes, &one.from), manager.service(id).await?) else {
         return Ok(());
     };
     context.report_progress(&one.service, ServiceProgress::Updating);
-    copy_image_to_target(at.engines, one, &found).await?;
+    copy_image_to_target(&context.engines, one, &found).await?;
     // The old replicas of a release would count as replicas to keep.
-    context.wait_for_tasks(&one.service, none_stopping(at.id)).await?;
+    context.wait_for_tasks(&one.service, none_stopping(id)).await?;
     // When a node reports to a new leader, Swarm stops all its replicas that break a constraint.
-    drain_host::reported_nodes(&one.from, at.engines, manager).await?;
-    let before = manager.tasks_of(&[at.id]).await?;
-    let off = |found: &ObservedService| Some(rebalance::off(&found.spec, ExcludedNode(node)));
-    manager.modify_service(at.id, off).await?;
-    let left = until_left(context, at.id, node, one, &before).await;
+    drain_host::reported_nodes(&one.from, &context.engines, manager).await?;
+    let before = manager.tasks_of(&[id]).await?;
+    let off = |found: &ObservedService| Some(rebalance::off(&found.spec, ExcludedNode(&node.id)));
+    manager.modify_service(id, off).await?;
+    let left = until_left(context, id, &node.id, one, &before).await;
     // Remove the temporary constraint in any case.
-    restore_previous(manager, at.id).await?;
+    restore_previous(manager, id).await?;
     left?;
     let replicas = found.replicas.unwrap_or_default();
     let ran = before
@@ -257,7 +234,7 @@ async fn leave(context: &StepContext, at: &ClusterService<'_>, one: &ReplicaMove
         .filter(|task| task.state == TaskState::Running && is_alive(task));
     if ran.count() as u64 == replicas {
         // A new leader ignores the pause, and may have begun to move a second replica.
-        let whole = all_run_once(at.id, replicas);
+        let whole = all_run_once(id, replicas);
         context.wait_for_tasks(&one.service, whole).await?;
     }
     let healthy = before.iter().any(|task| task.health_checked);
@@ -279,13 +256,7 @@ async fn copy_image_to_target(engines: &Engines, one: &ReplicaMove, found: &Obse
     let (Some(image), Some(from), Some(to)) = (image, engines.hosts.get(&one.from), engines.hosts.get(&one.to)) else {
         return Ok(());
     };
-    for arrived in transfer(from, std::slice::from_ref(to), &image, |_, _| ())
-        .await?
-        .into_values()
-    {
-        arrived?;
-    }
-    Ok(())
+    Ok(from_hosts::copy_to(from, std::slice::from_ref(to), &image).await?)
 }
 
 async fn until_left(

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use futures_util::future::{BoxFuture, LocalBoxFuture, join_all};
 
-use super::manage_hosts::needs_groups;
+use super::manage_hosts::{needs_groups, no_hosts};
 use super::up::FromFile;
 use crate::error::DeployError;
 use crate::operator::Operator;
@@ -57,9 +57,7 @@ async fn assess(
     from: Option<&str>,
 ) -> Result<Option<LeaderlessCluster>, DeployError> {
     if survey.existing.is_empty() {
-        return Err(DeployError::NoHosts {
-            pool: project.pool.name.clone(),
-        });
+        return Err(no_hosts(project));
     }
     if survey.engines.manager.is_some() {
         return Ok(None);

@@ -26,7 +26,7 @@ pub use self::snapshots::restore_chosen;
 pub use self::snapshots::restore_snapshots;
 use super::save_file::file::{self, BackupReader, Identities};
 use super::save_file::inventory::Inventory;
-use crate::commands::manage_hosts::needs_groups;
+use crate::commands::manage_hosts::{ended, needs_groups, no_hosts};
 use crate::data::remembered;
 use crate::error::BackupError;
 use crate::error::DeployError;
@@ -66,12 +66,7 @@ pub fn restore<'a>(
         needs_groups(target)?;
         let verifying = operator.unless_interrupted("verifying the file", check(path, identities));
         let inventory = verifying.await??;
-        let load = |saved| {
-            RestoredProject::load(saved, target).map_err(|reason| BackupError::Damaged {
-                path: path.display().to_string(),
-                reason,
-            })
-        };
+        let load = |saved| RestoredProject::load(saved, target).map_err(|reason| file::damaged(path, &reason));
         let mut projects = inventory.projects.iter().map(load).collect::<Result<Vec<_>, _>>()?;
         // Another project may create an external network.
         projects.sort_by_key(|restored| restored.project.networks.values().any(|network| network.external));
@@ -80,18 +75,10 @@ pub fn restore<'a>(
             // On a cloud, the ports of a project's services decide which rules it keeps.
             let same = projects.iter().find(|restored| restored.project.name == target.name);
             let owner = same.map_or(target, |restored| &restored.project);
-            let options = HostOptions {
-                keep_hosts: true,
-                ..HostOptions::default()
-            };
-            let mut pool = make_ready::make_ready(owner, operator, options).await?;
-            if !pool.failed.is_empty() {
-                let (total, failed, then) = (pool.host_count(), std::mem::take(&mut pool.failed), None);
-                return Err(DeployError::Hosts { failed, total, then });
-            }
-            let manager = pool.engines.manager.as_ref().ok_or_else(|| DeployError::NoHosts {
-                pool: target.pool.name.clone(),
-            })?;
+            let mut pool = make_ready_keeping_hosts(owner, operator).await?;
+            let total = pool.host_count();
+            ended(std::mem::take(&mut pool.failed), total)?;
+            let manager = pool.engines.manager.as_ref().ok_or_else(|| no_hosts(target))?;
             let names: BTreeSet<String> = inventory.projects.iter().map(|saved| saved.name.clone()).collect();
             lock::while_holding_all(&names, operator, &words, &pool, async |locks, operator| {
                 let restoring = Restoring {
@@ -117,6 +104,14 @@ pub fn restore<'a>(
         }
         Ok(inventory)
     })
+}
+
+async fn make_ready_keeping_hosts(project: &Project, operator: &Operator) -> Result<Pool, DeployError> {
+    let options = HostOptions {
+        keep_hosts: true,
+        ..HostOptions::default()
+    };
+    make_ready::make_ready(project, operator, options).await
 }
 
 /// A restore in progress.

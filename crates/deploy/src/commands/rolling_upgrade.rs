@@ -11,14 +11,14 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 
-use super::up;
+use super::{in_service, up};
 use crate::error::{DeployError, StepError};
 use crate::event::Event;
 use crate::lock::held::Held;
 use crate::operator::Operator;
 use crate::pipeline::planner::{Description, Planner, Planning};
 use crate::pipeline::{self, Command, Planned};
-use crate::polling::interruptible;
+use crate::polling::{Interrupted, interruptible};
 use crate::pool::ports;
 use crate::session::Session;
 use crate::steps::{ingress, scale_running};
@@ -224,22 +224,11 @@ fn replace(request: &RollingUpgrade, replacement: &Replacement, replicas: u64, d
 /// Returns the dependencies of the new service that do not run. They are started with it, and
 /// running ones stay unchanged.
 fn missing_dependencies(project: &Project, new: &str, observed: &Observation) -> Vec<String> {
-    let runs = |name: &str| {
-        let named = |found: Option<&String>| found.is_some_and(|found| found == name);
-        let services = observed
-            .services
-            .iter()
-            .any(|found| named(found.labels.get(labels::SERVICE)));
-        services
-            || observed
-                .replica_containers()
-                .any(|found| named(found.labels.get(labels::SERVICE)))
-    };
     let mut wanted = vec![new];
     let mut next = 0;
     while let Some(service) = wanted.get(next).and_then(|name| project.services.get(*name)) {
         for dependency in order::dependencies(service) {
-            if !wanted.contains(&dependency) && !runs(dependency) {
+            if !wanted.contains(&dependency) && !in_service::runs(observed, dependency) {
                 wanted.push(dependency);
             }
         }
@@ -458,9 +447,7 @@ impl Upgrade<'_> {
 
     fn interrupted(&self) -> DeployError {
         let upgrade = &self.request.upgrade;
-        DeployError::Interrupted {
-            unfinished: vec![format!("the upgrade from `{}` to `{}`", upgrade.old, upgrade.new)],
-        }
+        Interrupted.during(&format!("the upgrade from `{}` to `{}`", upgrade.old, upgrade.new))
     }
 
     fn failure(&self, service: &str, error: StepError) -> DeployError {
@@ -481,7 +468,4 @@ impl Upgrade<'_> {
 }
 
 /// Default number of replicas per batch, as in *rancher-compose upgrade*.
-pub const BATCH: NonZeroU64 = match NonZeroU64::new(2) {
-    Some(batch) => batch,
-    None => NonZeroU64::MIN,
-};
+pub const BATCH: NonZeroU64 = NonZeroU64::new(2).unwrap();

@@ -19,10 +19,10 @@ use tokio::sync::mpsc;
 
 use super::save_file::file::{BackupWriter, Recipients};
 use super::save_file::inventory::{FORMAT, Inventory, SavedAcmeSecret, SavedArchive};
-use crate::commands::manage_hosts::needs_groups;
+use crate::commands::manage_hosts::{needs_groups, no_hosts};
 use crate::error::BackupError;
 use crate::error::DeployError;
-use crate::event::{Event, ResourceKind, ResourceProgress};
+use crate::event::{ResourceKind, ResourceProgress};
 use crate::lock;
 use crate::operator::Operator;
 use crate::pool::{self, Pool};
@@ -65,9 +65,7 @@ pub fn save<'a>(
         let writer = BackupWriter::create(path, recipients)?;
         let work = async {
             let pool = pool::reached(member, operator).await?;
-            let manager = pool.engines.manager.as_ref().ok_or_else(|| DeployError::NoHosts {
-                pool: member.pool.name.clone(),
-            })?;
+            let manager = pool.engines.manager.as_ref().ok_or_else(|| no_hosts(member))?;
             let (engines, missing) = answering(&pool).await;
             if !missing.is_empty() && !options.skip_unreachable {
                 return Err(BackupError::HostsMissing { hosts: missing }.into());
@@ -211,10 +209,7 @@ impl Saving<'_> {
         mut archive: BoxStream<'static, Result<Bytes, EngineError>>,
     ) -> Result<SavedArchive, DeployError> {
         let (operator, writer) = (self.operator, &mut self.writer);
-        let report = |progress| {
-            let name = name.to_owned();
-            operator.events.emit(Event::Resource { kind, name, progress });
-        };
+        let report = |progress| operator.events.resource(kind, name, progress);
         let (to_digest, queue) = mpsc::channel(16);
         let copying = async move {
             let (mut bytes, mut told) = (0, 0);

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use crate::error::DeployError;
 use crate::operator::Operator;
 use crate::pool::{self, Pool};
-use crate::step_context::engine_of;
+use crate::step_context::{StepContext, engine_of};
 use hoist_compose::Project;
 use hoist_engine::observation::{ObservedContainer, ObservedTask, SetAside};
 use hoist_engine::{Engine, EngineError, Engines, labels, observe};
@@ -131,10 +131,23 @@ impl Selection {
         Box::pin(self.find_on_all_hosts(pool)).await
     }
 
-    fn engines(&self, pool: &Pool) -> Engines {
+    pub(super) fn engines(&self, pool: &Pool) -> Engines {
         let mut engines = pool.engines.clone();
         engines.hosts.retain(|host, _| self.has_host(host));
         engines
+    }
+
+    /// Returns the engines of the selected hosts, and the errors of those that have no connection.
+    pub(super) fn connections(&self, pool: &Pool) -> (Engines, Vec<EngineError>) {
+        let engines = self.engines(pool);
+        let hosts = pool.hosts.iter().filter(|host| self.has_host(&host.name));
+        let failures = hosts.filter_map(|host| engine_of(&engines, &host.name).err()).collect();
+        (engines, failures)
+    }
+
+    /// Returns a context for steps that need neither a builder nor the contents of files.
+    pub(super) fn step_context(&self, operator: &Operator, engines: Engines) -> StepContext {
+        StepContext::new(Arc::clone(&self.project), operator, engines, None, Arc::default())
     }
 
     async fn select(
@@ -142,13 +155,12 @@ impl Selection {
         pool: &Pool,
         (mut containers, mut silent): (Vec<ObservedContainer>, Vec<EngineError>),
     ) -> Result<SelectedContainers, DeployError> {
-        let engines = self.engines(pool);
+        let (engines, unconnected) = self.connections(pool);
         if !silent.is_empty() && silent.len() == engines.hosts.len() {
             return Err(DeployError::Silent { silent });
         }
         // A host whose SSH connection failed has no engine to query, so add its error here.
-        let hosts = pool.hosts.iter().filter(|host| self.has_host(&host.name));
-        silent.extend(hosts.filter_map(|host| engine_of(&engines, &host.name).err()));
+        silent.extend(unconnected);
         self.check_services(pool, &containers).await?;
         containers.retain(|container| self.has(container));
         let stopping = self.stopping(pool, &containers).await;
@@ -244,6 +256,18 @@ impl Selection {
             None => Ok(()),
         }
     }
+}
+
+/// Returns what the hosts have answered, and adds the errors of the others to `failures`.
+pub(super) fn answered<T>(outcomes: Vec<Result<Vec<T>, EngineError>>, failures: &mut Vec<EngineError>) -> Vec<T> {
+    let mut all = Vec::new();
+    for outcome in outcomes {
+        match outcome {
+            Ok(found) => all.extend(found),
+            Err(error) => failures.push(error),
+        }
+    }
+    all
 }
 
 /// Ends a command that continued after failures on some hosts.

@@ -11,12 +11,11 @@ use crate::builders::Builders;
 use crate::builders::inputs;
 use crate::commands::selection::Selection;
 use crate::error::{DeployError, StepError, StepFailure};
-use crate::event::{Event, ImageProgress};
+use crate::event::ImageProgress;
 use crate::operator::Operator;
 use crate::pool::{self, Pool};
 use crate::state::brought_images::ImagesBefore;
 use crate::state::{audit, built_from, command_text};
-use crate::step_context::StepContext;
 use crate::steps;
 use crate::steps::builds::{self, per_platform};
 use hoist_compose::model::{Project, PullPolicy, Service};
@@ -208,14 +207,14 @@ pub fn push<'a>(
         let here = &operator.local_engine()?;
         let pushes = images.iter().map(|image| async move {
             let credentials = operator.credentials.for_image(image).await;
-            let progress = |status| report_progress(operator, image, ImageProgress::Pushing { status });
+            let progress = |status| operator.events.image(image, ImageProgress::Pushing { status });
             let pushed = match builds.get(image).map(Vec::as_slice).unwrap_or_default() {
                 [] => here.push(image, &credentials, progress).await,
                 [only] => only.engine.push(image, &credentials, progress).await,
                 several => image_index::push(image, several, &credentials, &operator.docker_config, progress).await,
             };
             let error = pushed
-                .map(|()| report_progress(operator, image, ImageProgress::Pushed))
+                .map(|()| operator.events.image(image, ImageProgress::Pushed))
                 .err()?;
             failure(operator, image, error.into(), ignore_failures)
         });
@@ -261,14 +260,8 @@ pub fn pull<'a>(
         let work = async {
             let pool = selection.connect(operator).await?;
             let builder = operator.builder().await;
-            let context = &StepContext::new(
-                Arc::clone(project),
-                operator,
-                pool.engines.clone(),
-                None,
-                Arc::default(),
-            )
-            .with_hosts(&pool.hosts);
+            let context = selection.step_context(operator, pool.engines.clone());
+            let context = &context.with_hosts(&pool.hosts);
             let mut wanted = BTreeMap::new();
             for service in services {
                 let is_buildable = images::source(project, service).build.is_some();
@@ -286,7 +279,7 @@ pub fn pull<'a>(
                 .map(|((image, host), (engine, service, is_buildable))| async move {
                     let only_missing = options.policy.or(service.pull_policy) == Some(PullPolicy::Missing);
                     if only_missing && matches!(engine.image(image.as_str()).await, Ok(Some(_))) {
-                        report_progress(operator, &image, ImageProgress::Provided { host });
+                        operator.events.image(&image, ImageProgress::Provided { host });
                         return None;
                     }
                     let pulled = match service.glance_image() {
@@ -313,13 +306,6 @@ pub fn pull<'a>(
     })
 }
 
-fn report_progress(operator: &Operator, image: &ImageName, progress: ImageProgress) {
-    operator.events.emit(Event::Image {
-        image: image.to_string(),
-        progress,
-    });
-}
-
 /// Reports a failure, and returns it unless it is ignored.
 fn failure(operator: &Operator, image: &ImageName, error: StepError, is_ignored: bool) -> Option<StepFailure> {
     let message = cause_chain(&error);
@@ -327,13 +313,8 @@ fn failure(operator: &Operator, image: &ImageName, error: StepError, is_ignored:
         subject: format!("image `{image}`"),
         error,
     };
-    report_progress(
-        operator,
-        image,
-        ImageProgress::Failed {
-            reason: failure.error.reason(),
-        },
-    );
+    let reason = failure.error.reason();
+    operator.events.image(image, ImageProgress::Failed { reason });
     if is_ignored {
         operator.events.warn(message);
     }

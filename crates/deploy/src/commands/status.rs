@@ -171,17 +171,10 @@ pub(super) async fn read(
 }
 
 fn add_pool(details: &mut Details, project: &Project, operator: &Operator, survey: &PoolSurvey) {
-    let (
-        Details {
-            summary,
-            observed,
-            rows,
-            ..
-        },
-        mut quorum,
-    ) = (details, survey.quorum.clone());
+    let (summary, observed) = (&mut details.summary, &details.observed);
+    let mut quorum = survey.quorum.clone();
     let mut replicas = BTreeMap::new();
-    for row in rows.iter().filter(|row| row.is_ready()) {
+    for row in details.rows.iter().filter(|row| row.is_ready()) {
         *replicas.entry(row.container.host.clone()).or_default() += 1;
     }
     // The survey does not wait for slow hosts, so the observation decides which ones answer.

@@ -7,6 +7,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use self::survival::{GroupModel, PoolModel, PoolRules, PoolState};
+use super::manage_hosts::needs_groups;
+use super::selection::unless_failed;
 use crate::data::on_host::KnownPaths;
 use crate::error::DeployError;
 use crate::operator::Operator;
@@ -30,11 +32,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(20);
 /// The project has no pool, or the pool has no hosts and there is no plan. A manager or a ready
 /// host does not answer, so that replicas or volumes would be missing in the model.
 pub async fn model(project: &Project, operator: &Operator, plan: Option<&Plan>) -> Result<PoolModel, DeployError> {
-    if project.hosts.is_empty() {
-        return Err(DeployError::NoGroups {
-            project: project.name.clone(),
-        });
-    }
+    needs_groups(project)?;
     let survey = pool::survey(project, operator).await?;
     let state = match plan.is_some() && survey.engines.manager.is_none() && !survey.may_have_a_cluster() {
         true => PoolState::default(),
@@ -139,10 +137,7 @@ async fn state_with(engines: &Engines, known: &KnownPaths) -> Result<PoolState, 
     }
     let unasked = (state.nodes.iter()).filter(|node| node.ready && !engines.hosts.contains_key(node.host_name()));
     state.unasked = unasked.map(|node| node.host_name().to_owned()).collect();
-    match silent.is_empty() {
-        true => Ok(state),
-        false => Err(DeployError::Silent { silent }),
-    }
+    unless_failed(silent).map(|()| state)
 }
 
 /// Returns what the file says about the hosts.

@@ -26,7 +26,6 @@ use crate::lock;
 use crate::operator::Operator;
 use crate::pool::{self, Pool};
 use crate::state::{audit, command_text};
-use crate::step_context::StepContext;
 use crate::steps::images::remove_if_unnamed;
 use hoist_compose::model::{Hook, Project, Service, WatchAction};
 use hoist_engine::error::cause_chain;
@@ -288,7 +287,8 @@ impl WatchedService {
 
     async fn restart(&mut self, context: &WatchContext<'_>) -> Result<(), DeployError> {
         let [of_project, of_service] = self.labels();
-        let (project, name) = (&self.selection.project, &self.service.name);
+        let selection = &self.selection;
+        let (project, name) = (&selection.project, &self.service.name);
         let manager = context
             .pool
             .engines
@@ -313,13 +313,7 @@ impl WatchedService {
                 async |lock, operator| {
                     let pool = lock.reach(project, operator).await?;
                     let Some(running) = running().await? else { return Ok(()) };
-                    let steps = StepContext::new(
-                        Arc::clone(project),
-                        operator,
-                        pool.engines.clone(),
-                        None,
-                        Arc::default(),
-                    );
+                    let steps = selection.step_context(operator, pool.engines.clone());
                     swarm_restart::restart(&steps, service, running, rules, base)
                         .await
                         .map_err(|error| error.of_service(name))

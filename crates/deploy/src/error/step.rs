@@ -194,6 +194,14 @@ impl StepError {
         StepError::ServiceFailed { service, reason, log }
     }
 
+    pub(crate) fn image_missing(image: impl ToString, service: &str, reason: impl Into<String>) -> StepError {
+        StepError::ImageMissing {
+            image: image.to_string(),
+            service: service.to_owned(),
+            reason: reason.into(),
+        }
+    }
+
     /// Replaces Swarm's reason why a service has no host, if the plan knows the cause.
     pub(crate) fn explained_by(self, waiting: &[LostData]) -> StepError {
         let is_cause =

@@ -8,7 +8,8 @@ use crate::error::HostFailureCause;
 
 use crate::hosts::serving;
 use crate::operator::Operator;
-use hoist_engine::observation::{ObservedNode, TaskState};
+use crate::wait::condition::keeps_running;
+use hoist_engine::observation::ObservedNode;
 use hoist_engine::wait::{Progress as Waiting, WaitError};
 use hoist_engine::{Engine, EngineError, Engines, labels};
 use hoist_hosts::Host;
@@ -160,10 +161,7 @@ impl Baseline {
                 let running = containers.iter().filter(|container| container.is_running());
                 let running: Vec<&String> = running.filter_map(|found| found.labels.get(labels::TASK)).collect();
                 if tasks.iter().any(|task| {
-                    task.node_id.as_ref() == Some(id)
-                        && task.state == TaskState::Running
-                        && task.desired_state == TaskState::Running
-                        && !running.contains(&&task.id)
+                    task.node_id.as_ref() == Some(id) && keeps_running(task) && !running.contains(&&task.id)
                 }) {
                     return Ok(Some(format!("replicas on `{}` have ended", node.host_name())));
                 }

@@ -16,7 +16,7 @@ use super::firewall::joining::{self, Joining};
 use super::{engine_mix, paths, trust};
 use crate::data::guard::DataAdmission;
 use crate::error::{DeployError, HostFailure, HostFailureCause};
-use crate::event::{Event, HostProgress};
+use crate::event::HostProgress;
 use crate::operator::Operator;
 use crate::pool::settings::settings;
 use crate::pool::{Pool, PoolSurvey};
@@ -26,7 +26,6 @@ use hoist_bootstrap::{
     known_cluster,
 };
 use hoist_compose::Project;
-use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
 use hoist_engine::{Engine, EngineError, Engines, SwarmState};
@@ -150,11 +149,7 @@ impl<'a> HostChangeContext<'a> {
         }
         unreached::restart(self, &unreached, &mut ready, total).await?;
         if ready.is_empty() {
-            return Err(DeployError::Hosts {
-                failed,
-                total,
-                then: None,
-            });
+            return Err(DeployError::of_hosts(failed, total));
         }
         ready.sort_by_key(|ready| order(project, &ready.host));
         let is_ready = |host: &Host| ready.iter().any(|ready| ready.host.name == host.name);
@@ -402,15 +397,7 @@ impl<'a> HostChangeContext<'a> {
             }
             (outcome, _) => outcome,
         };
-        outcome.map_err(|error| {
-            report_progress(HostProgress::Failed {
-                reason: cause_chain(&error),
-            });
-            HostFailure {
-                host: name.clone(),
-                error,
-            }
-        })
+        outcome.map_err(|error| operator.report_failure(&name, error))
     }
 }
 
@@ -428,16 +415,10 @@ enum DesiredHost {
 
 /// Reports a host's progress. A notice for the operator becomes a warning.
 fn report_progress(operator: &Operator, host: &str, progress: bootstrap::BootstrapProgress) {
-    operator.events.emit(match progress {
-        bootstrap::BootstrapProgress::Notice(message) => Event::Warning {
-            message: format!("host `{host}`: {message}"),
-            hint: None,
-        },
-        progress => Event::Host {
-            host: host.to_owned(),
-            progress: HostProgress::Bootstrap(progress),
-        },
-    });
+    match progress {
+        bootstrap::BootstrapProgress::Notice(message) => operator.events.warn(format!("host `{host}`: {message}")),
+        progress => operator.report_host(host, HostProgress::Bootstrap(progress)),
+    }
 }
 
 /// Returns the sort key of a host: its group's position in the Compose file, then its number. The

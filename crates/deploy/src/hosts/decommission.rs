@@ -13,9 +13,10 @@ use crate::event::HostProgress;
 use crate::hosts::cloud_volumes::evacuation::{Evacuation, Stranded};
 use crate::lock::held::Held;
 use crate::operator::Operator;
+use crate::polling::Interrupted;
 use futures_util::future::BoxFuture;
 use hoist_bootstrap::{self as bootstrap, BootstrapError};
-use hoist_engine::error::{Logged, cause_chain};
+use hoist_engine::error::Logged;
 use hoist_engine::nodes::NodeChange;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engine, Engines, labels};
@@ -62,14 +63,8 @@ pub fn decommission<'a>(
         if let Some(failure) = lack_of_capacity(&names, &nodes, engines, removal).await? {
             return Ok(vec![failure]);
         }
-        Evacuation {
-            held,
-            operator,
-            providers: Some(providers),
-            engines,
-        }
-        .leave(&names, stranded)
-        .await?;
+        let evacuation = Evacuation::new(held, operator, providers, engines);
+        evacuation.leave(&names, stranded).await?;
         let leaving = hosts
             .iter()
             .filter_map(|host| ObservedNode::of_host(&nodes, &host.name));
@@ -85,7 +80,7 @@ pub fn decommission<'a>(
             }
             match taken {
                 Ok(()) => {}
-                Err(failure) if matches!(failure.error, HostFailureCause::Interrupted) => {
+                Err(failure) if failure.is_interruption() => {
                     let later = |node: &&&ObservedNode| {
                         let name = node.host_name();
                         hosts[turn + 1..].iter().any(|host| host.name == name)
@@ -95,9 +90,7 @@ pub fn decommission<'a>(
                             activate(manager, &node.id).await?;
                         }
                     }
-                    return Err(DeployError::Interrupted {
-                        unfinished: vec!["the hosts".into()],
-                    });
+                    return Err(Interrupted.during("the hosts"));
                 }
                 Err(failure) => failed.push(failure),
             }
@@ -125,10 +118,7 @@ async fn lack_of_capacity(
             wanted: one.replicas,
             reason: one.lack_of_capacity()?.clone(),
         };
-        Some(HostFailure {
-            host: (*host).to_owned(),
-            error,
-        })
+        Some(HostFailure::new(host, error))
     }))
 }
 
@@ -175,23 +165,13 @@ async fn one(
         }
         Ok::<_, HostFailureCause>(manager)
     };
-    match steps.await {
-        Ok(manager) => {
-            engines.manager = manager;
-            engines.hosts.shift_remove(&host.name);
-            report_progress(HostProgress::Removed);
-            Ok(())
-        }
-        Err(error) => {
-            report_progress(HostProgress::Failed {
-                reason: cause_chain(&error),
-            });
-            Err(HostFailure {
-                host: host.name.clone(),
-                error,
-            })
-        }
-    }
+    let manager = steps
+        .await
+        .map_err(|error| operator.report_failure(&host.name, error))?;
+    engines.manager = manager;
+    engines.hosts.shift_remove(&host.name);
+    report_progress(HostProgress::Removed);
+    Ok(())
 }
 
 /// Deletes the pool key and the rules of a machine that outlives its removal. This comes before the node is

@@ -42,7 +42,6 @@ use hoist_engine::models::ServiceSpec;
 use hoist_engine::nodes::{Availability, NodeChange};
 use hoist_engine::observation::{ObservedNode, ObservedTask, TaskState};
 use hoist_engine::quorum::NEW_LEADER;
-use hoist_engine::transfer::transfer;
 use hoist_engine::wait::{Progress as Waiting, WaitError};
 use hoist_engine::{Engine, EngineError, Engines, labels};
 use hoist_plan::operations::draining::{Draining, ServiceMove, draining};
@@ -349,9 +348,7 @@ async fn provide_images(host: &str, moves: &[ServiceMove], engines: &Engines) ->
         }
         let names = one.onto.iter().filter_map(|name| engines.hosts.get(name));
         let onto: Vec<Engine> = names.cloned().collect();
-        for arrived in transfer(from, &onto, image, |_, _| ()).await?.into_values() {
-            arrived?;
-        }
+        from_hosts::copy_to(from, &onto, image).await?;
     }
     Ok(())
 }

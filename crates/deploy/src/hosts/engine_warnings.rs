@@ -1,6 +1,5 @@
 //! Warns about engines of a cluster that are out of support or have known bugs.
 
-use crate::event::Event;
 use crate::operator::Operator;
 use hoist_engine::observation::ObservedNode;
 use hoist_plan::engine_releases::{self, RECOMMENDED};
@@ -12,7 +11,6 @@ pub fn warn(operator: &Operator, nodes: &[ObservedNode]) {
             "update to {RECOMMENDED} or later with `hoist hosts patch --engine {RECOMMENDED}`; \
              docs/reference/engines.md lists the bugs"
         );
-        let hint = Some(hint);
-        operator.events.emit(Event::Warning { message, hint });
+        operator.events.warn_with(message, hint);
     }
 }

@@ -371,10 +371,7 @@ async fn replace_hosts(
             let error = HostFailureCause::OnlyHost {
                 host: host.name.clone(),
             };
-            pool.failed.push(HostFailure {
-                host: host.name.clone(),
-                error,
-            });
+            pool.failed.push(HostFailure::new(&host.name, error));
             break;
         }
         let failed = decommission(
@@ -405,12 +402,7 @@ async fn replace_hosts(
         if !complete {
             break;
         }
-        let volumes = Evacuation {
-            held,
-            operator: work.operator,
-            providers: Some(work.providers),
-            engines: &pool.engines,
-        };
+        let volumes = Evacuation::new(held, work.operator, work.providers, &pool.engines);
         Box::pin(volumes.move_volumes(&[], Stranded::Stays)).await?;
         if pool::address::of(&pool.nodes).is_some() {
             update_address(held, work, pool).await?;

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 
 use super::engine_warnings;
-use crate::event::Event;
 use crate::operator::Operator;
 use crate::pool::{Pool, PoolSurvey};
 use hoist_bootstrap::CertificateStore;
@@ -12,16 +11,15 @@ use hoist_engine::observation::ObservedNode;
 use hoist_plan::standing_notes::{no_encryption, no_ipvs, old_engines};
 
 pub(super) fn of_changed_hosts(project: &Project, operator: &Operator, before: &PoolSurvey, pool: &Pool) {
-    let warn = |message: String, hint: Option<String>| operator.events.emit(Event::Warning { message, hint });
     if let (None, Some(note)) = (
         no_encryption(project, &before.nodes),
         no_encryption(project, &pool.nodes),
     ) {
-        warn(note.cause, None);
+        operator.events.warn(note.cause);
     }
     // On a new pool, the first plan of each project says it.
     if let (false, None, Some(note)) = (before.nodes.is_empty(), no_ipvs(&before.nodes), no_ipvs(&pool.nodes)) {
-        warn(note.cause, None);
+        operator.events.warn(note.cause);
     }
     if old_engines(&before.nodes) != old_engines(&pool.nodes) {
         engine_warnings::warn(operator, &pool.nodes);
@@ -33,7 +31,8 @@ pub(super) fn of_changed_hosts(project: &Project, operator: &Operator, before: &
     {
         for name in BTreeSet::from_iter(trust.record().operators.iter().filter_map(|one| one.pipeline())) {
             let hint = format!("run `hoist ci create {name}`, and replace its secret");
-            warn(format!("pipeline `{name}` cannot log in to the new hosts"), Some(hint));
+            let message = format!("pipeline `{name}` cannot log in to the new hosts");
+            operator.events.warn_with(message, hint);
         }
     }
 }

@@ -9,6 +9,7 @@ use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::HostProgress;
 use crate::lock::held::Held;
 use crate::operator::Operator;
+use crate::polling::Interrupted;
 use crate::pool::{self, PoolSurvey, machines};
 use hoist_compose::Project;
 use hoist_compose::model::PoolAddress;
@@ -24,17 +25,11 @@ pub fn ended(failed: Vec<HostFailure>, total: usize) -> Result<(), DeployError> 
     if failed.is_empty() {
         return Ok(());
     }
-    Err(DeployError::Hosts {
-        failed,
-        total,
-        then: None,
-    })
+    Err(DeployError::of_hosts(failed, total))
 }
 
 pub fn interrupted() -> DeployError {
-    DeployError::Interrupted {
-        unfinished: vec!["the hosts".into()],
-    }
+    Interrupted.during("the hosts")
 }
 
 fn members<'a>(pool: Handover<'a>, names: &[&str]) -> (&'a Engine, Vec<&'a ObservedNode>) {
@@ -46,12 +41,7 @@ fn members<'a>(pool: Handover<'a>, names: &[&str]) -> (&'a Engine, Vec<&'a Obser
 /// Each of these functions returns the number of changes.
 pub(crate) async fn drain(pool: Handover<'_>, hosts: &[Host], names: &[&str]) -> Result<usize, DeployError> {
     let (manager, nodes) = members(pool, names);
-    let evacuation = Evacuation {
-        held: pool.held,
-        operator: pool.operator,
-        providers: Some(pool.providers),
-        engines: pool.engines,
-    };
+    let evacuation = Evacuation::new(pool.held, pool.operator, pool.providers, pool.engines);
     let (mut failed, mut changed) = (Vec::new(), evacuation.leave(names, Stranded::Stays).await?);
     let closed = match nodes.len() {
         1 => Vec::new(),
@@ -66,10 +56,7 @@ pub(crate) async fn drain(pool: Handover<'_>, hosts: &[Host], names: &[&str]) ->
                 }
                 return Err(interrupted());
             }
-            Err(error) => failed.push(HostFailure {
-                host: host.name.clone(),
-                error,
-            }),
+            Err(error) => failed.push(HostFailure::new(&host.name, error)),
         }
     }
     // A host whose drain has failed is active again.

@@ -8,7 +8,6 @@ use crate::pool::settings::settings;
 use hoist_bootstrap::patch::HostAccess;
 use hoist_bootstrap::{BootstrapProgress, BootstrapSettings, OnBootstrapProgress, ReadyHost};
 use hoist_engine::Engine;
-use hoist_engine::error::cause_chain;
 use hoist_hosts::Host;
 
 /// The work of one host's turn, in this order.
@@ -81,11 +80,5 @@ pub fn access<'a>(
 
 /// Reports a failed step, and returns it as the failure of its host.
 pub fn failure(host: &Host, operator: &Operator, error: impl Into<HostFailureCause>) -> HostFailure {
-    let error = error.into();
-    let reason = cause_chain(&error);
-    operator.report_host(&host.name, HostProgress::Failed { reason });
-    HostFailure {
-        host: host.name.clone(),
-        error,
-    }
+    operator.report_failure(&host.name, error.into())
 }

@@ -118,11 +118,7 @@ async fn remove(
         take(&engines).await.and(failed)?
     };
     if !failed.is_empty() {
-        return Err(DeployError::Hosts {
-            failed,
-            total,
-            then: None,
-        });
+        return Err(DeployError::of_hosts(failed, total));
     }
     if !others.is_empty() {
         // The other hosts belong to groups of other projects, which still need the network and the
@@ -380,19 +376,9 @@ async fn remove_with_all(host: &Host, survey: &PoolSurvey, operator: &Operator) 
         }
         Ok::<(), HostFailureCause>(survey.providers.of_host(host)?.remove(host).await?)
     };
-    match removed.await {
-        Ok(()) => {
-            report_progress(HostProgress::Removed);
-            Ok(())
-        }
-        Err(error) => {
-            report_progress(HostProgress::Failed {
-                reason: cause_chain(&error),
-            });
-            Err(HostFailure {
-                host: host.name.clone(),
-                error,
-            })
-        }
-    }
+    removed
+        .await
+        .map_err(|error| operator.report_failure(&host.name, error))?;
+    report_progress(HostProgress::Removed);
+    Ok(())
 }

@@ -2,7 +2,7 @@
 
 use super::connect::HostChangeContext;
 use super::update_hosts;
-use crate::error::{DeployError, HostFailure, HostFailureCause};
+use crate::error::{DeployError, HostFailureCause};
 use crate::lock::{self, Lock};
 use crate::operator::Operator;
 use crate::pool::survey;
@@ -29,18 +29,9 @@ pub async fn restart_engine(project: &Project, operator: &Operator, name: &str) 
 async fn restart(project: &Project, operator: &Operator, name: &str, lock: &Lock) -> Result<(), DeployError> {
     let survey = survey(project, operator).await?;
     let (held, survey) = lock.take_with_survey(survey, project, operator).await?;
-    let failed = |failed| DeployError::Hosts {
-        failed,
-        total: 1,
-        then: None,
-    };
     let refused = |reason| {
         let host = name.to_owned();
-        let error = HostFailureCause::NotUpdated {
-            host: host.clone(),
-            reason,
-        };
-        failed(vec![HostFailure { host, error }])
+        DeployError::of_host(name, HostFailureCause::NotUpdated { host, reason }, 1)
     };
     // Bootstrap would apply the pending changes too, and nobody has asked for them.
     let host = (survey.difference.keep.iter()).find(|host| host.name == name);
@@ -70,6 +61,6 @@ async fn restart(project: &Project, operator: &Operator, name: &str, lock: &Lock
     crate::pool::firewall::health::forget(project, operator);
     match pool.failed.is_empty() {
         true => Ok(()),
-        false => Err(failed(pool.failed)),
+        false => Err(DeployError::of_hosts(pool.failed, 1)),
     }
 }

@@ -11,10 +11,11 @@ use crate::error::DeployError;
 use crate::event::HostProgress;
 use crate::operator::Operator;
 use crate::steps::images::from_hosts;
+use crate::wait::condition::{keeps_running, ready_if};
 use hoist_engine::models::{EndpointPortConfigProtocolEnum, EndpointPortConfigPublishModeEnum as PublishMode};
 use hoist_engine::observation::{ObservedNode, ObservedService, ObservedTask, TaskState};
-use hoist_engine::transfer::{has_same_store, transfer};
-use hoist_engine::wait::{Progress as Waiting, WaitError};
+use hoist_engine::transfer::has_same_store;
+use hoist_engine::wait::WaitError;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, in_memory, labels};
 use hoist_plan::placement::may_run_on;
 use hoist_plan::resources::images;
@@ -63,7 +64,7 @@ pub(crate) fn announce_ports(host: &str, ports: &BTreeSet<u16>, operator: &Opera
 fn ports_of(services: &[ObservedService], tasks: &[ObservedTask], mode: PublishMode) -> BTreeSet<u16> {
     let runs = |service: &&ObservedService| {
         let mut own = tasks.iter().filter(|task| task.service_id == service.id);
-        own.any(|task| task.state == TaskState::Running && task.desired_state == TaskState::Running)
+        own.any(keeps_running)
     };
     let endpoints = services
         .iter()
@@ -127,10 +128,8 @@ pub(crate) async fn wait(host: &str, node: &str, manager: &Engine, operator: &Op
         .wait_for("the host to serve", SERVES_AGAIN, Duration::from_millis(300))
         .until(|| async {
             let missing = missing(manager, node).await?;
-            Ok(match missing.is_empty() {
-                true => Waiting::Ready(()),
-                false => Waiting::Pending(format!("{} does not run there yet", missing.join(", "))),
-            })
+            let reason = format!("{} does not run there yet", missing.join(", "));
+            Ok(ready_if(missing.is_empty(), &reason))
         });
     let waited = waited.await.map_err(|stop| stop.during("the hosts"))?;
     match waited {
@@ -185,8 +184,7 @@ pub(crate) async fn restore(node: &ObservedNode, engines: &Engines, operator: &O
             if !has_same_store(other, new).await? {
                 return Err(EngineError::other_store(&new.name, &exact).into());
             }
-            let copied = transfer(other, std::slice::from_ref(new), name, |_, _| ()).await?;
-            copied.into_values().try_for_each(|arrived| arrived.map(drop))?;
+            from_hosts::copy_to(other, std::slice::from_ref(new), name).await?;
             break;
         }
     }

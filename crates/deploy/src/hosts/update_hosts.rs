@@ -96,10 +96,7 @@ pub(crate) async fn update(
         }
         let of_turn: Vec<&Host> = hosts.iter().filter(|host| turn.contains(&host.name.as_str())).collect();
         let failed = one_turn(held, work, &of_turn, patches, pool).await?;
-        if failed
-            .iter()
-            .any(|failure| matches!(failure.error, HostFailureCause::Interrupted))
-        {
+        if failed.iter().any(HostFailure::is_interruption) {
             return Err(interrupted(&turns[number..]));
         }
         let settled = work.handover(held, pool).settle().await;
@@ -199,11 +196,8 @@ async fn wait_before_next_turn(
     let mut nodes = pool.nodes.clone();
     nodes.iter_mut().for_each(|node| node.active = false);
     let before = Baseline::observe(manager, &[host], &nodes).await?;
-    match before.wait_until_back(&[host], &pool.engines, operator).await {
-        Ok(()) => Ok(()),
-        Err(HostFailureCause::Interrupted) => Err(interrupted(&[vec![host.name.as_str()]])),
-        Err(error) => Err(DeployError::of_host(&host.name, error, pool.hosts.len())),
-    }
+    let back = before.wait_until_back(&[host], &pool.engines, operator).await;
+    back.map_err(|error| DeployError::of_host(&host.name, error, pool.hosts.len()))
 }
 
 /// Updates the hosts of one turn and waits until the cluster is as before.
@@ -218,14 +212,7 @@ async fn one_turn(
     let names: Vec<&str> = hosts.iter().map(|host| host.name.as_str()).collect();
     let manager = manager_for(&names, pool)?;
     let nodes = manager.nodes().await?;
-    let fail = |host: &Host, error| {
-        let reason = hoist_engine::error::cause_chain(&error);
-        operator.report_host(&host.name, HostProgress::Failed { reason });
-        HostFailure {
-            host: host.name.clone(),
-            error,
-        }
-    };
+    let fail = |host: &Host, error| operator.report_failure(&host.name, error);
     if let Some(reason) = host_updates::blocker(&names, &nodes, &work.project.pool.host_updates) {
         let not_updated = |host: &&Host| HostFailureCause::NotUpdated {
             host: host.name.clone(),
@@ -308,10 +295,7 @@ async fn one_turn(
         }
     }
     // Remove the label only now, so that the run after an interruption also waits for these hosts.
-    if !failed
-        .iter()
-        .any(|failure| matches!(failure.error, HostFailureCause::Interrupted))
-    {
+    if !failed.iter().any(HostFailure::is_interruption) {
         for host in hosts {
             end_turn(&manager_for(&names, pool)?, &host.name, operator).await;
         }

@@ -172,7 +172,7 @@ impl ClusterLock {
         if holder != self.holder {
             return LockCheck::Lost(Some(holder));
         }
-        let due = self.renewed().elapsed() >= RENEWAL;
+        let due = self.renewed.lock().elapsed() >= RENEWAL;
         // The next check detects or repeats a failed renewal.
         if due && manager.relabel_config(&found, &self.labels()).await.is_ok() {
             *self.renewed.lock() = Instant::now();
@@ -229,10 +229,6 @@ impl ClusterLock {
 
     fn engines(&self) -> Engines {
         self.engines.lock().clone()
-    }
-
-    fn renewed(&self) -> Instant {
-        *self.renewed.lock()
     }
 
     fn labels(&self) -> std::collections::BTreeMap<String, String> {

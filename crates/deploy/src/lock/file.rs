@@ -143,11 +143,7 @@ fn is_at(file: &File, path: &Path) -> bool {
 }
 
 fn failure(path: &Path, error: &io::Error) -> DeployError {
-    DeployError::Content {
-        kind: "lock",
-        key: path.display().to_string(),
-        reason: error.to_string(),
-    }
+    DeployError::content("lock", path.display(), error)
 }
 
 #[cfg(test)]

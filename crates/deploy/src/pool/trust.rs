@@ -41,10 +41,9 @@ impl HostSessions {
             HostLogin::open(host, &operator.runtime, operator.ssh_timeout)
                 .instrument(tracing::debug_span!("host", name = %host.name))
         });
-        let outcomes = operator.interrupt.run_until_cancelled(join_all(opened)).await;
-        let unfinished = vec!["the hosts".into()];
+        let outcomes = operator.unless_interrupted("the hosts", join_all(opened)).await?;
         let mut logins = HostSessions::default();
-        for outcome in outcomes.ok_or(DeployError::Interrupted { unfinished })? {
+        for outcome in outcomes {
             match outcome {
                 Ok(login) => logins.open.push(login),
                 Err(error) => logins.failed.push(error),

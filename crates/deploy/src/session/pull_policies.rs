@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use super::Session;
 use super::promoted::Promoted;
 use crate::error::{DeployError, StepError};
-use crate::steps::images::{glance, missing, origin, pull};
+use crate::steps::images::{glance, is_local, missing, pull};
 use hoist_compose::model::{PullPolicy, Service};
 use hoist_engine::pull_record::PullRecord;
 use hoist_engine::{EngineError, ImageName, labels};
@@ -70,12 +70,8 @@ impl Session {
     async fn pull(&self, service: &Service, image: &ImageName) -> Result<ImageName, EngineError> {
         let context = self.step_context();
         let engines = context.engines_for(service).await?;
-        try_join_all(
-            engines
-                .iter()
-                .map(|engine| pull(&context, image, platforms::of_service(&self.project, service), engine)),
-        )
-        .await?;
+        let platform = platforms::of_service(&self.project, service);
+        try_join_all(engines.iter().map(|engine| pull(&context, image, platform, engine))).await?;
         let Some(manager) = &self.pool.engines.manager else {
             return Ok(image.clone());
         };
@@ -138,30 +134,18 @@ impl Session {
     }
 
     async fn require(&self, service: &Service, image: &ImageName) -> Result<(), StepError> {
+        let context = self.step_context();
         if let Some(builder) = &self.builder
             && let Some(found) = builder.image(image.as_str()).await?
-            && (service.build.is_some()
-                || origin::is_local(
-                    &self.operator,
-                    &self.project,
-                    &self.pool.engines,
-                    builder,
-                    image,
-                    &found,
-                )
-                .await)
+            && (service.build.is_some() || is_local(&context, builder, image, &found).await)
         {
             // The hosts get it from this machine.
             return Ok(());
         }
-        let context = self.step_context();
         for engine in context.engines_for(service).await? {
             if engine.image(image.as_str()).await?.is_none() {
-                return Err(StepError::ImageMissing {
-                    image: image.to_string(),
-                    service: service.name.clone(),
-                    reason: format!("{} does not have it, and the pull policy is `never`", engine.name),
-                });
+                let reason = format!("{} does not have it, and the pull policy is `never`", engine.name);
+                return Err(StepError::image_missing(image, &service.name, reason));
             }
         }
         Ok(())

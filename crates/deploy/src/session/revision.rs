@@ -136,11 +136,7 @@ impl Session {
         let mut all = revisions.all().await?;
         let last = all.last();
         let before = last.map(|revision| &revision.applied);
-        let unusable = |reason| DeployError::Content {
-            kind: "project",
-            key: project.name.clone(),
-            reason,
-        };
+        let unusable = |reason: String| DeployError::content("project", &project.name, reason);
         if let Some(host) = self.lost_host(observed) {
             let reason = format!("host `{host}` has stopped answering, so its containers cannot be counted");
             return Err(unusable(reason));

@@ -114,7 +114,6 @@ impl Session {
             .filter(|service| intent.involves(project, service))
         {
             let (name, image) = (&service.name, images::name(project, service));
-            let is_own = |found: &&ObservedService| found.labels.get(labels::SERVICE) == Some(name);
             let is_built = options.build || options.policy_of(service) == hoist_compose::model::PullPolicy::Build;
             let message = if observed.promoted.contains_key(&image) {
                 let may_surprise =
@@ -131,7 +130,7 @@ impl Session {
                     }
                 };
                 age.map(|age| format!("image `{image}` {age}; use `--build`, or run `hoist build {name}`"))
-            } else if let Some(found) = observed.services.iter().find(is_own) {
+            } else if let Some(found) = observed.service(name) {
                 let is_replaced = observed.pulled.contains_key(&image) || plan.images().contains(&image);
                 (!is_replaced && self.has_newer_image(found, &image, observed).await).then(|| {
                     format!("service `{name}` runs an older `{image}` than its hosts have pulled; use `--pull always`")

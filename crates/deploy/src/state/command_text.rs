@@ -16,46 +16,38 @@ pub fn of(command: &str, flags: &[(&str, bool)], arguments: &[String]) -> String
 /// Returns `scale` with its arguments.
 pub fn of_scale(replicas: &BTreeMap<String, u64>) -> String {
     let numbers = replicas.iter().map(|(service, number)| format!("{service}={number}"));
-    let words: Vec<String> = ["scale".to_owned()].into_iter().chain(numbers).collect();
-    words.join(" ")
+    of("scale", &[], &Vec::from_iter(numbers))
 }
 
 /// Returns `up` with its options.
 pub fn of_up(options: &UpOptions) -> String {
     let in_service = options.in_service.as_ref();
     let flags = [
-        (in_service.is_some_and(|asked| !asked.force), "--upgrade"),
-        (in_service.is_some_and(|asked| asked.force), "--force-upgrade"),
-        (options.images.build, "--build"),
-        (options.images.no_build, "--no-build"),
-        (options.images.pull, "--pull"),
-        (options.force_recreate, "--force-recreate"),
-        (options.no_recreate, "--no-recreate"),
-        (options.recreate_dependencies, "--always-recreate-deps"),
-        (options.no_start, "--no-start"),
-        (options.renew_volumes, "--renew-anon-volumes"),
-        (options.recreate_volumes, "--recreate-volumes"),
-        (options.remove_orphans, "--remove-orphans"),
-        (options.replace_hosts, "--replace-hosts"),
-        (options.all_at_once, "--all-at-once"),
-        (options.no_deps, "--no-deps"),
+        ("--upgrade", in_service.is_some_and(|asked| !asked.force)),
+        ("--force-upgrade", in_service.is_some_and(|asked| asked.force)),
+        ("--build", options.images.build),
+        ("--no-build", options.images.no_build),
+        ("--pull", options.images.pull),
+        ("--force-recreate", options.force_recreate),
+        ("--no-recreate", options.no_recreate),
+        ("--always-recreate-deps", options.recreate_dependencies),
+        ("--no-start", options.no_start),
+        ("--renew-anon-volumes", options.renew_volumes),
+        ("--recreate-volumes", options.recreate_volumes),
+        ("--remove-orphans", options.remove_orphans),
+        ("--replace-hosts", options.replace_hosts),
+        ("--all-at-once", options.all_at_once),
+        ("--no-deps", options.no_deps),
     ];
-    let flags = flags
-        .iter()
-        .filter(|(given, _)| *given)
-        .map(|(_, flag)| (*flag).to_owned());
     let batch = in_service.and_then(|asked| Some(format!("--batch-size {}", asked.batch?)));
     let interval = in_service.and_then(|asked| Some(format!("--interval {}", duration_text(asked.interval?))));
-    let words = ["up".to_owned()].into_iter().chain(flags).chain(batch).chain(interval);
     let scale = options
         .scale
         .iter()
         .map(|(service, number)| format!("--scale {service}={number}"));
-    words
-        .chain(scale)
-        .chain(options.services.iter().cloned())
-        .collect::<Vec<_>>()
-        .join(" ")
+    let mut arguments = Vec::from_iter(batch.into_iter().chain(interval).chain(scale));
+    arguments.extend(options.services.iter().cloned());
+    of("up", &flags, &arguments)
 }
 
 #[cfg(test)]

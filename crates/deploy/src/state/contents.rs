@@ -195,11 +195,7 @@ pub fn is_withheld(source: &FileSource) -> bool {
 
 /// Reads a config or secret; `None` if it is external.
 pub(crate) fn content_of(kind: &'static str, key: &str, object: &FileObject) -> Result<Option<Vec<u8>>, DeployError> {
-    let fail = |reason: String| DeployError::Content {
-        kind,
-        key: key.to_owned(),
-        reason,
-    };
+    let fail = |reason: String| DeployError::content(kind, key, reason);
     // A config may be meant to stay encrypted.
     let is_read_as_it_is = kind == "config" && matches!(object.source, FileSource::File(_));
     let not_fetched =

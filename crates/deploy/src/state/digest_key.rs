@@ -45,11 +45,7 @@ pub fn of_pool(project: &Project, operator: &Operator) -> Result<Vec<u8>, Deploy
 ///
 /// The state directory cannot be read or written.
 pub(super) fn of(state: &Path, pool: Option<&str>) -> Result<Vec<u8>, DeployError> {
-    let fail = |path: &Path, error: std::io::Error| DeployError::Content {
-        kind: "digest key",
-        key: path.display().to_string(),
-        reason: error.to_string(),
-    };
+    let fail = |path: &Path, error: std::io::Error| DeployError::content("digest key", path.display(), error);
     if let Some(pool) = pool {
         let key =
             hoist_bootstrap::pki::pool_key(state, pool).map_err(|error| DeployError::Cluster(error.of_pool(pool)))?;

@@ -34,11 +34,7 @@ pub fn remember(state: &Path, project: &Project) -> Result<(), DeployError> {
     if recall(state, &project.name).as_ref() == Some(&known) {
         return Ok(());
     }
-    json_file::write(&path, &known).map_err(|error| DeployError::Content {
-        kind: "state file",
-        key: path.display().to_string(),
-        reason: error.to_string(),
-    })
+    json_file::write(&path, &known).map_err(|error| DeployError::content("state file", path.display(), error))
 }
 
 /// Returns the stored host settings of a project. `None` if there are none or they cannot be read.

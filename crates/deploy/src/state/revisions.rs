@@ -22,7 +22,7 @@ pub use load::{check_files, load};
 use crate::error::DeployError;
 use crate::operator::Operator;
 use hoist_engine::error::unless_missing;
-use hoist_engine::objects::object_name;
+use hoist_engine::objects::{VersionedConfig, object_name};
 use hoist_engine::{Engine, EngineError, Engines, Observation, labels};
 use hoist_plan::operations::revision::{Applied, AppliedService, Obsolete, Revision};
 
@@ -73,14 +73,13 @@ impl Revisions {
             Storage::Cluster(manager) => {
                 let label = format!("{}={}", labels::REVISION, self.project);
                 for config in manager.versioned_configs(&[&label]).await? {
-                    let number = config.labels.get(labels::REVISION_NUMBER).unwrap_or(&config.id);
-                    found.push(self.read(number, &config.content())?);
+                    found.push(read_config(&config)?);
                 }
             }
             Storage::Folder(folder) => {
-                for path in files(folder).map_err(|error| self.unreadable(folder.display(), &error))? {
-                    let content = std::fs::read(&path).map_err(|error| self.unreadable(path.display(), &error))?;
-                    found.push(self.read(&path.display().to_string(), &content)?);
+                for path in files(folder).map_err(|error| unreadable(folder.display(), &error))? {
+                    let content = std::fs::read(&path).map_err(|error| unreadable(path.display(), &error))?;
+                    found.push(read(&path.display().to_string(), &content)?);
                 }
             }
         }
@@ -99,13 +98,7 @@ impl Revisions {
     /// Returns the last revision. The observation of a cluster contains it.
     pub(crate) async fn last(&self, observed: &Observation) -> Result<Option<Revision>, DeployError> {
         Ok(match &self.storage {
-            Storage::Cluster(_) => match &observed.last_revision {
-                Some(config) => {
-                    let number = config.labels.get(labels::REVISION_NUMBER).unwrap_or(&config.id);
-                    Some(self.read(number, &config.content())?)
-                }
-                None => None,
-            },
+            Storage::Cluster(_) => observed.last_revision.as_ref().map(read_config).transpose()?,
             Storage::Folder(_) => self.all().await?.pop(),
         })
     }
@@ -128,7 +121,7 @@ impl Revisions {
             .max_by_key(|config| config.labels.get(labels::REVISION_NUMBER)?.parse::<u64>().ok());
         let found = last.and_then(|config| Some((config, config.labels.get(labels::REVISION_SOURCES)?)));
         found
-            .map(|(config, sources)| Ok((self.read(&config.id, &config.content())?, sources.clone())))
+            .map(|(config, sources)| Ok((read(&config.id, &config.content())?, sources.clone())))
             .transpose()
     }
 
@@ -138,7 +131,7 @@ impl Revisions {
         revision: &Revision,
         sources: Option<String>,
     ) -> Result<(), DeployError> {
-        let content = compressed(revision).map_err(|error| self.unreadable(revision.number, &error))?;
+        let content = compressed(revision).map_err(|error| unreadable(revision.number, &error))?;
         match &self.storage {
             Storage::Cluster(manager) => {
                 let has_command = revision.applied.project.contains("\n    x-command:");
@@ -157,7 +150,7 @@ impl Revisions {
             }
             Storage::Folder(folder) => {
                 let path = folder.join(format!("{}.json.gz", revision.number));
-                write_private(folder, &path, &content).map_err(|error| self.unreadable(path.display(), &error))?;
+                write_private(folder, &path, &content).map_err(|error| unreadable(path.display(), &error))?;
             }
         }
         Ok(())
@@ -175,12 +168,12 @@ impl Revisions {
                 }
             }
             Storage::Folder(folder) => {
-                for path in files(folder).map_err(|error| self.unreadable(folder.display(), &error))? {
+                for path in files(folder).map_err(|error| unreadable(folder.display(), &error))? {
                     let number = path
                         .file_name()
                         .and_then(|name| name.to_str()?.split('.').next()?.parse().ok());
                     if number.is_none_or(&which) {
-                        std::fs::remove_file(&path).map_err(|error| self.unreadable(path.display(), &error))?;
+                        std::fs::remove_file(&path).map_err(|error| unreadable(path.display(), &error))?;
                     }
                 }
             }
@@ -237,19 +230,20 @@ impl Revisions {
         }
         Ok(())
     }
+}
 
-    fn read(&self, name: &str, content: &[u8]) -> Result<Revision, DeployError> {
-        let text = decompressed(content).map_err(|error| self.unreadable(name, &error))?;
-        serde_json::from_slice(&text).map_err(|error| self.unreadable(name, &error))
-    }
+fn read(name: &str, content: &[u8]) -> Result<Revision, DeployError> {
+    let text = decompressed(content).map_err(|error| unreadable(name, &error))?;
+    serde_json::from_slice(&text).map_err(|error| unreadable(name, &error))
+}
 
-    fn unreadable(&self, what: impl std::fmt::Display, error: &dyn std::error::Error) -> DeployError {
-        DeployError::Content {
-            kind: "revision",
-            key: what.to_string(),
-            reason: error.to_string(),
-        }
-    }
+fn read_config(config: &VersionedConfig) -> Result<Revision, DeployError> {
+    let number = config.labels.get(labels::REVISION_NUMBER).unwrap_or(&config.id);
+    read(number, &config.content())
+}
+
+fn unreadable(what: impl ToString, error: &dyn std::error::Error) -> DeployError {
+    DeployError::content("revision", what, error)
 }
 
 /// Removes configs and secrets that only deleted revisions used.

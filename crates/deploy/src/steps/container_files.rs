@@ -22,9 +22,11 @@ pub(super) async fn copy_configs(
     planned: &ContainerPlan,
     id: &str,
 ) -> Result<(), EngineError> {
-    let files: Vec<UploadedFile> = references(planned, ObjectKind::Config)
-        .filter(|_| !is_read_only(planned))
-        .filter_map(|reference| file(context, ObjectKind::Config, reference, reference.target.clone()))
+    let files: Vec<UploadedFile> = planned
+        .files
+        .iter()
+        .filter(|(kind, _)| *kind == ObjectKind::Config && !is_read_only(planned))
+        .filter_map(|(_, reference)| file(context, ObjectKind::Config, reference, reference.target.clone()))
         .collect();
     match files.is_empty() {
         true => Ok(()),
@@ -84,12 +86,8 @@ pub(super) async fn restore_secrets(
     {
         write_secrets(context, engine, parent, name, &secret_folder::files(defined)).await?;
     } else if !engine.has_path(&format!("{parent}/{name}")).await? {
-        return Err(StepError::ServiceFailed {
-            service: service.to_owned(),
-            reason: "its container lost its secrets in a reboot of the host; `hoist up` provides the current ones"
-                .to_owned(),
-            log: Vec::new(),
-        });
+        let reason = "its container lost its secrets in a reboot of the host; `hoist up` provides the current ones";
+        return Err(StepError::failed(service, reason));
     }
     Ok(())
 }
@@ -165,11 +163,6 @@ fn is_read_only(planned: &ContainerPlan) -> bool {
         .host_config
         .as_ref()
         .is_some_and(|host| host.readonly_rootfs == Some(true))
-}
-
-fn references(planned: &ContainerPlan, kind: ObjectKind) -> impl Iterator<Item = &FileReference> {
-    let of_kind = planned.files.iter().filter(move |(found, _)| *found == kind);
-    of_kind.map(|(_, reference)| reference)
 }
 
 /// Returns a config or secret as a file. `None` for an external one.

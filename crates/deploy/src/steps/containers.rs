@@ -11,6 +11,7 @@ use crate::error::StepError;
 use crate::event::{ContainerProgress, ServiceProgress};
 use crate::step_context::StepContext;
 use crate::step_context::container_watch::POLL_INTERVAL;
+use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{ObservedContainer, SetAside};
 use hoist_engine::{Engine, EngineError, labels, models};
 use hoist_plan::{ContainerPlan, ContainerReplacement, Readiness};
@@ -215,10 +216,7 @@ pub(crate) async fn stop(
 ) -> Result<(), StepError> {
     report_progress(ContainerProgress::Stopping);
     hooks::pre_stop(context, engine, id).await?;
-    match engine.stop_container(id, grace).await {
-        Err(error) if error.is_not_found() => {}
-        other => other?,
-    }
+    unless_missing(engine.stop_container(id, grace).await)?;
     report_progress(ContainerProgress::Stopped);
     Ok(())
 }
@@ -267,11 +265,9 @@ pub(crate) async fn create_unstarted(
             status: Some(404),
             message,
             ..
-        } if message.to_lowercase().contains("image") => StepError::ImageMissing {
-            image: planned.image.to_string(),
-            service: planned.service.clone(),
-            reason: message.clone(),
-        },
+        } if message.to_lowercase().contains("image") => {
+            StepError::image_missing(&planned.image, &planned.service, message)
+        }
         _ => StepError::Engine(error),
     })?;
     // The engine ignores limits for which the kernel has no cgroup controller, and returns a
@@ -291,11 +287,10 @@ fn start_failure(context: &StepContext, engine: &Engine, service: &str, error: E
     let EngineError::Call { message, .. } = &error else {
         return StepError::Engine(error);
     };
-    let service = service.to_owned();
     if let Some(reason) = crate::wait::published::port_conflict(message) {
         let in_pool = context.engines.manager.is_some();
         return StepError::PortTaken {
-            service,
+            service: service.to_owned(),
             host: in_pool.then(|| engine.name.clone()),
             reason: reason.to_owned(),
         };
@@ -304,11 +299,7 @@ fn start_failure(context: &StepContext, engine: &Engine, service: &str, error: E
         "its container cannot start: {}",
         crate::wait::failure_log::start_failure(message)
     );
-    StepError::ServiceFailed {
-        service,
-        reason,
-        log: Vec::new(),
-    }
+    StepError::failed(service, reason)
 }
 
 /// Returns the failure of a container that was up before. `None` if it is healthy or no longer

@@ -15,7 +15,7 @@ use tracing::Instrument;
 use super::remove_resource::{self, remove_when_unused};
 use super::{containers, dependencies, host_paths, images, ingress, networks, replace_containers, services, trial};
 use crate::error::{DeployError, StepError, StepFailure};
-use crate::event::{ContainerProgress, Event, ResourceKind, ResourceProgress, ServiceProgress};
+use crate::event::{ContainerProgress, Event, ImageProgress, ResourceKind, ResourceProgress, ServiceProgress};
 use crate::lock::held::Held;
 use crate::step_context::StepContext;
 use crate::steps::bind_copies;
@@ -214,13 +214,7 @@ fn is_removal(action: &Action) -> bool {
 
 /// Executes one step.
 async fn carry_out(Step { action, reason, .. }: Step, context: &StepContext) -> Result<(), StepError> {
-    let resource = |kind, name: &str, progress| {
-        context.events.emit(Event::Resource {
-            kind,
-            name: name.to_owned(),
-            progress,
-        });
-    };
+    let resource = |kind, name: &str, progress| context.events.resource(kind, name, progress);
     match action {
         Action::BuildImage { image, service } => images::build(context, &image, &service).await,
         Action::ProvideImage { image, service, hosts } => {
@@ -414,57 +408,33 @@ fn report_waiting_services(plan: &Plan, context: &StepContext) {
 
 fn report_failure(action: &Action, error: &StepError, context: &StepContext) {
     let reason = error.reason();
-    if let Some(service) = action.service() {
-        context.report_progress(
-            service,
-            ServiceProgress::Failed {
-                reason,
-                log: error.log().to_vec(),
-            },
-        );
-        return;
+    let service = match action {
+        Action::SettleIngress { .. } => Some(hoist_plan::ingress::NAME),
+        Action::SettleController { .. } => Some(hoist_plan::controller::NAME),
+        other => other.service(),
+    };
+    if let Some(service) = service {
+        let log = error.log().to_vec();
+        return context.report_progress(service, ServiceProgress::Failed { reason, log });
     }
-    match action {
+    let (kind, name) = match action {
         Action::BuildImage { image, .. } | Action::ProvideImage { image, .. } => {
-            let progress = crate::event::ImageProgress::Failed { reason };
-            context.events.emit(Event::Image {
-                image: image.to_string(),
-                progress,
-            });
+            return context.events.image(image, ImageProgress::Failed { reason });
         }
-        Action::CreateNetwork { network } => fail_resource(context, ResourceKind::Network, &network.name, reason),
-        Action::RemoveNetwork { name, .. } => fail_resource(context, ResourceKind::Network, name, reason),
-        Action::CopyFiles { source, .. } => {
-            fail_resource(context, ResourceKind::Path, &project_files::shown(source), reason)
-        }
-        Action::CreateVolume { volume } => fail_resource(context, ResourceKind::Volume, &volume.name, reason),
+        Action::CreateNetwork { network } => (ResourceKind::Network, &network.name),
+        Action::RemoveNetwork { name, .. } => (ResourceKind::Network, name),
+        Action::CopyFiles { source, .. } => (ResourceKind::Path, &project_files::shown(source)),
+        Action::CreateVolume { volume } => (ResourceKind::Volume, &volume.name),
         Action::RemoveVolume { name, .. } | Action::RemoveAnonymousVolume { mount: name, .. } => {
-            fail_resource(context, ResourceKind::Volume, name, reason);
+            (ResourceKind::Volume, name)
         }
         Action::CreateObject { object } | Action::RelabelObject { object, .. } => {
-            fail_resource(context, resource_kind(object.kind), &object.name, reason)
+            (resource_kind(object.kind), &object.name)
         }
-        Action::RemoveObject { kind, name, .. } => fail_resource(context, resource_kind(*kind), name, reason),
-        Action::SettleIngress { .. } | Action::SettleController { .. } => context.report_progress(
-            match action {
-                Action::SettleIngress { .. } => hoist_plan::ingress::NAME,
-                _ => hoist_plan::controller::NAME,
-            },
-            ServiceProgress::Failed {
-                reason,
-                log: error.log().to_vec(),
-            },
-        ),
-        _ => {}
-    }
-}
-
-fn fail_resource(context: &StepContext, kind: ResourceKind, name: &str, reason: String) {
-    context.events.emit(Event::Resource {
-        kind,
-        name: name.to_owned(),
-        progress: ResourceProgress::Failed { reason },
-    });
+        Action::RemoveObject { kind, name, .. } => (resource_kind(*kind), name),
+        _ => return,
+    };
+    context.events.resource(kind, name, ResourceProgress::Failed { reason });
 }
 
 /// Returns the subject of a step for messages, such as "service `web`".

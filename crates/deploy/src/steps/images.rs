@@ -19,7 +19,7 @@ use futures_util::future::{join_all, try_join_all};
 
 use crate::builders::inputs;
 use crate::error::StepError;
-use crate::event::{Event, ImageProgress};
+use crate::event::ImageProgress;
 use crate::state::built_from;
 use crate::step_context::StepContext;
 use hoist_compose::model::PullPolicy;
@@ -38,12 +38,7 @@ pub(crate) async fn build(context: &StepContext, image: &ImageName, service: &st
     let Some(builder) = &context.builder else {
         return Err(no_builder(image).into());
     };
-    let report_progress = |progress| {
-        context.events.emit(Event::Image {
-            image: image.to_string(),
-            progress,
-        })
-    };
+    let report_progress = |progress| context.events.image(image, progress);
     let project = &context.project;
     let Some(mut build) = inputs::settings(project, service) else {
         return Ok(());
@@ -114,12 +109,8 @@ pub(crate) async fn provide(
     let built = own.is_some_and(|own| own.build.is_some());
     let by_id = image.is_id();
     if by_id && here.is_none() {
-        let reason = "it is in no registry, and this machine no longer has it".to_owned();
-        return Err(StepError::ImageMissing {
-            image: image.to_string(),
-            service: service.to_owned(),
-            reason,
-        });
+        let reason = "it is in no registry, and this machine no longer has it";
+        return Err(StepError::image_missing(image, service, reason));
     }
     let always = own.is_some_and(|own| own.pull_policy == Some(PullPolicy::Always));
     if let (Some(builder), Some(found)) = (&context.builder, here)
@@ -143,7 +134,12 @@ pub(crate) async fn provide(
 }
 
 /// Returns whether no registry has this image of the operator's engine.
-async fn is_local(context: &StepContext, builder: &Engine, image: &ImageName, found: &ObservedImage) -> bool {
+pub(crate) async fn is_local(
+    context: &StepContext,
+    builder: &Engine,
+    image: &ImageName,
+    found: &ObservedImage,
+) -> bool {
     origin::is_local(
         &context.operator,
         &context.project,
@@ -185,14 +181,8 @@ pub(crate) async fn send(
         }
     }
     let report_progress = |host: &str, bytes| {
-        let progress = ImageProgress::Sending {
-            host: host.to_owned(),
-            bytes,
-        };
-        context.events.emit(Event::Image {
-            image: image.to_string(),
-            progress,
-        });
+        let host = host.to_owned();
+        context.events.image(image, ImageProgress::Sending { host, bytes });
     };
     // Images with the same first layer are sent in turn, so that later ones find the shared layers.
     let mut _turn = None;
@@ -216,15 +206,15 @@ pub(crate) async fn send(
     let arrived = arrived.into_iter().map(|(host, outcome)| Ok((host, outcome?)));
     let arrived = arrived.collect::<Result<_, EngineError>>()?;
     let reference = aliases::reference(&context.engines, &alias, id, &arrived).await?;
-    for host in hosts.iter().filter(|host| context.engine(host).is_ok()) {
-        let progress = ImageProgress::Provided { host: host.clone() };
-        context.events.emit(Event::Image {
-            image: image.to_string(),
-            progress,
-        });
-    }
+    report_provided(context, image, hosts);
     remember(context, image, reference);
     Ok(())
+}
+
+fn report_provided(context: &StepContext, image: &ImageName, hosts: &[String]) {
+    for host in hosts.iter().filter(|host| context.engine(host).is_ok()).cloned() {
+        context.events.image(image, ImageProgress::Provided { host });
+    }
 }
 
 /// Pins an image to its current digest, which a manager queries from the registry.
@@ -234,13 +224,8 @@ async fn pin(context: &StepContext, image: &ImageName, service: &str) -> Result<
     match manager.registry_digest(image, &credentials).await {
         Ok(digest) => {
             remember(context, image, image.with_digest(&digest));
-            let progress = ImageProgress::Provided {
-                host: "registry".to_owned(),
-            };
-            context.events.emit(Event::Image {
-                image: image.to_string(),
-                progress,
-            });
+            let host = "registry".to_owned();
+            context.events.image(image, ImageProgress::Provided { host });
             Ok(())
         }
         Err(error) => {
@@ -271,12 +256,7 @@ pub(crate) async fn pull(
     engine: &Engine,
 ) -> Result<(), EngineError> {
     let credentials = context.credentials.for_image(image).await;
-    let report_progress = |progress| {
-        context.events.emit(Event::Image {
-            image: image.to_string(),
-            progress,
-        })
-    };
+    let report_progress = |progress| context.events.image(image, progress);
     let tell_status = |message: hoist_engine::images::PullProgress| {
         report_progress(ImageProgress::Pulling {
             host: engine.name.clone(),
@@ -302,11 +282,7 @@ pub(crate) fn missing(image: &ImageName, service: &str, error: &EngineError) -> 
         EngineError::Image { reason, .. } => reason.clone(),
         other => cause_chain(other),
     };
-    StepError::ImageMissing {
-        image: image.to_string(),
-        service: service.to_owned(),
-        reason,
-    }
+    StepError::image_missing(image, service, reason)
 }
 
 fn remember(context: &StepContext, image: &ImageName, reference: ImageName) {

@@ -6,7 +6,6 @@
 use std::collections::HashMap;
 
 use crate::error::StepError;
-use hoist_engine::observation::ObservedObject;
 use hoist_engine::{Engine, models};
 
 /// Adds the ids to the specification.
@@ -33,7 +32,8 @@ pub(crate) async fn fill_in(manager: &Engine, service: &str, spec: &mut models::
         }
     }
     if let Some(references) = container.secrets.as_mut().filter(|references| !references.is_empty()) {
-        let ids = ids(manager.secrets(&[]).await?);
+        let secrets = manager.secrets(&[]).await?.into_iter();
+        let ids: HashMap<_, _> = secrets.map(|secret| (secret.name, secret.id)).collect();
         for reference in references {
             let name = reference.secret_name.as_deref().unwrap_or_default();
             let id = ids.get(name).ok_or_else(|| missing("secret", name))?;
@@ -41,8 +41,4 @@ pub(crate) async fn fill_in(manager: &Engine, service: &str, spec: &mut models::
         }
     }
     Ok(())
-}
-
-fn ids(objects: Vec<ObservedObject>) -> HashMap<String, String> {
-    objects.into_iter().map(|object| (object.name, object.id)).collect()
 }

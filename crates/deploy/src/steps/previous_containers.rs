@@ -6,8 +6,6 @@
 //! that the operator has stopped. So the rollback first creates a placeholder with the container's
 //! labels and image, which shows the next run that there is work left.
 
-use std::collections::BTreeMap;
-
 use futures_util::FutureExt;
 
 use super::batches;
@@ -115,11 +113,10 @@ pub(crate) async fn roll_back_failed(
 
 /// Counts the running replicas of a Swarm service or of a service that runs as containers.
 pub(crate) fn restored_replicas(observed: &Observation, service: &str) -> RestoredReplicas {
-    let own = |own: &BTreeMap<String, String>| own.get(labels::SERVICE).is_some_and(|name| name == service);
-    if let Some(found) = observed.services.iter().find(|found| own(&found.labels)) {
+    if let Some(found) = observed.service(service) {
         return RestoredReplicas::of_service(found, &observed.tasks);
     }
-    let containers = || observed.replica_containers().filter(|found| own(&found.labels));
+    let containers = || observed.replica_containers().filter(|found| found.service() == service);
     RestoredReplicas {
         up: containers().filter(|found| is_up(found)).count() as u64,
         wanted: containers().count() as u64,
@@ -135,10 +132,7 @@ pub(crate) async fn roll_back(context: &StepContext, observed: &Observation, ser
         return Ok(());
     }
     context.report_progress(service, ServiceProgress::RollingBack);
-    let now = || {
-        let own = |found: &&ObservedContainer| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
-        observed.replica_containers().filter(own)
-    };
+    let now = || observed.replica_containers().filter(|found| found.service() == service);
     // Restore replicas that are not up first: until then, the others may be all that serves.
     let serves = |number| now().any(|found| found.index() == number && is_up(found));
     kept.sort_by_key(|found| (serves(found.index()), found.index()));
@@ -274,8 +268,8 @@ fn pace(context: &StepContext, kept: &[&ObservedContainer]) -> UpdatePace {
 }
 
 fn set_aside<'a>(observed: &'a Observation, service: &'a str) -> impl Iterator<Item = &'a ObservedContainer> {
-    let own = move |found: &&ObservedContainer| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
-    observed.set_aside.iter().filter(own)
+    let containers = observed.set_aside.iter();
+    containers.filter(move |found| found.service() == service)
 }
 
 /// Returns whether the upgrade created a container: its definition or image differs from the

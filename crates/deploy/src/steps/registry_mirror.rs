@@ -17,8 +17,7 @@ pub(super) async fn settle(context: &StepContext, upstream: &str) -> Result<(), 
     let [cache, relay, listener] = &services(upstream);
     let registry =
         super::images::of_system::pinned(context, &cache.image, &cache.service, find(cache).and_then(image_of));
-    let registry = context.interrupt.run_until_cancelled(registry).await;
-    let registry = registry.ok_or(StepError::Interrupted)??;
+    let registry = context.unless_interrupted(registry).await??;
     let haproxy = image::provide(context, find(relay).and_then(image_of), false).await?;
     // The relay starts after the cache, so that it finds its address at once.
     bring_up_service(context, cache, find(cache), registry).await?;

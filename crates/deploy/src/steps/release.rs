@@ -109,7 +109,7 @@ async fn load(context: &StepContext, planned: &ServicePlan, id: &str) -> Option<
 }
 
 async fn used_by(context: &StepContext, task: &ObservedTask) -> Option<u64> {
-    let engine = context.engine(&context.tasks.host_of(task).await?).ok()?;
+    let engine = context.engine_of_task(task).await?;
     engine.memory_of(task.container_id.as_ref()?).await.logged()
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::error::StepError;
-use crate::event::{Event, ResourceKind, ResourceProgress};
+use crate::event::{ResourceKind, ResourceProgress};
 use crate::step_context::StepContext;
 use hoist_engine::error::Logged;
 use hoist_engine::observation::{ObservedContainer, ObservedService};
@@ -48,11 +48,9 @@ pub(crate) async fn anonymous_volume(
     mount: &str,
 ) -> Result<(), StepError> {
     match context.engine(host)?.remove_volume(name, false).await {
-        Ok(()) => context.events.emit(Event::Resource {
-            kind: ResourceKind::Volume,
-            name: mount.to_owned(),
-            progress: ResourceProgress::Removed,
-        }),
+        Ok(()) => context
+            .events
+            .resource(ResourceKind::Volume, mount, ResourceProgress::Removed),
         Err(error) if error.is_in_use() || error.is_not_found() => {}
         Err(error) => return Err(error.into()),
     }
@@ -177,13 +175,7 @@ async fn remove(
         RemovableResource::Volume { .. } => ResourceKind::Volume,
         RemovableResource::Network { .. } | RemovableResource::ClusterNetwork { .. } => ResourceKind::Network,
     };
-    let report_progress = |progress| {
-        context.events.emit(Event::Resource {
-            kind,
-            name: name.to_owned(),
-            progress,
-        });
-    };
+    let report_progress = |progress| context.events.resource(kind, name, progress);
     report_progress(ResourceProgress::Removing);
     let wait = |user: &str| report_progress(ResourceProgress::InUse { by: user.to_owned() });
     match remove_once_unused(context, || what.remove(engine), || what.users(context, engine), wait).await? {

@@ -92,10 +92,7 @@ fn report_stages(context: &StepContext, own: &TaskHistory, replica: &str) {
 
 /// Explains a start that has ended with a check at the long `interval`.
 async fn about_check(context: &StepContext, task: &ObservedTask, took: Duration) -> Option<String> {
-    let engine = context
-        .engine(&context.tasks.host_of(task).await?)
-        .ok()?
-        .with_timeout(ANSWER_LIMIT);
+    let engine = context.engine_of_task(task).await?.with_timeout(ANSWER_LIMIT);
     let check = engine
         .inspect_container(task.container_id.as_ref()?)
         .await

@@ -5,8 +5,8 @@ use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
 use crate::wait::condition::{at_most, is_surplus, no_surplus};
+use hoist_engine::Observation;
 use hoist_engine::observation::{ObservedContainer, ObservedService};
-use hoist_engine::{Observation, labels};
 use hoist_plan::{ServicePlan, replacement};
 
 /// Scales a service down to this number of replicas and waits until the others have stopped.
@@ -20,7 +20,6 @@ pub(crate) async fn down(
     replicas: u64,
     still_replaces: bool,
 ) -> Result<(), StepError> {
-    let own = |found: Option<&String>| found.is_some_and(|found| found == service);
     context.report_progress(service, ServiceProgress::Updating);
     if let Some(found) = observed.service(service) {
         if observed.tasks.iter().any(is_surplus) {
@@ -35,7 +34,7 @@ pub(crate) async fn down(
     }
     let mut surplus: Vec<&ObservedContainer> = observed
         .replica_containers()
-        .filter(|found| own(found.labels.get(labels::SERVICE)))
+        .filter(|found| found.service() == service)
         .collect();
     surplus.sort_by_key(|found| found.index());
     for found in surplus
@@ -73,14 +72,10 @@ pub(crate) async fn up(
 
 /// Removes a service with all its replicas.
 pub(crate) async fn remove(context: &StepContext, observed: &Observation, service: &str) -> Result<(), StepError> {
-    let own = |found: Option<&String>| found.is_some_and(|found| found == service);
     if let Some(found) = observed.service(service) {
         services::remove(context, service, &found.id).await?;
     }
-    for found in observed
-        .replica_containers()
-        .filter(|found| own(found.labels.get(labels::SERVICE)))
-    {
+    for found in observed.replica_containers().filter(|found| found.service() == service) {
         containers::remove(context, context.engine(&found.host)?, &found.id, None).await?;
     }
     Ok(())

@@ -13,7 +13,7 @@ use super::{object_ids, previous_version, release, stop_first};
 use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
-use crate::wait::condition::{at_most, is_alive, is_surplus, no_surplus};
+use crate::wait::condition::{at_most, is_alive, is_surplus, no_surplus, ready_if};
 use crate::wait::converge::{converge, converge_new};
 use crate::wait::swarm_update;
 use hoist_engine::error::unless_missing;
@@ -183,10 +183,8 @@ async fn wait_before_scaling(
     };
     let check = || async {
         let current = context.manager()?.service(id).await?;
-        Ok(match current.is_some_and(disturbs) && Instant::now() < deadline {
-            true => Progress::Pending("an earlier update is still in progress".to_owned()),
-            false => Progress::Ready(()),
-        })
+        let must_wait = current.is_some_and(disturbs) && Instant::now() < deadline;
+        Ok(ready_if(!must_wait, "an earlier update is still in progress"))
     };
     context.wait_for(&planned.service, check).await
 }

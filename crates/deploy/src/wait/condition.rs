@@ -86,6 +86,11 @@ pub(crate) fn is_alive(task: &ObservedTask) -> bool {
     task.may_run() && task.node_id.is_some()
 }
 
+/// Returns whether a task runs, and the cluster has not told it to stop.
+pub(crate) fn keeps_running(task: &ObservedTask) -> bool {
+    task.state == TaskState::Running && task.desired_state == TaskState::Running
+}
+
 /// The condition that at most this many replicas of the service with this id have a container.
 pub(crate) fn at_most(id: &str, replicas: u64) -> impl Fn(&[ObservedTask]) -> Progress<()> {
     move |tasks| {
@@ -128,7 +133,7 @@ pub(crate) fn all_run_once(id: &str, replicas: u64) -> impl Fn(&[ObservedTask]) 
     }
 }
 
-fn ready_if(holds: bool, otherwise: &str) -> Progress<()> {
+pub(crate) fn ready_if(holds: bool, otherwise: &str) -> Progress<()> {
     match holds {
         true => Progress::Ready(()),
         false => Progress::Pending(otherwise.to_owned()),

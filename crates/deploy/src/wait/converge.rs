@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::aborted_start::{Resumption, is_aborted};
-use super::condition::INTERVAL;
+use super::condition::{INTERVAL, keeps_running};
 use super::failure_reason::{UNHEALTHY, replica_ended, why_replica_failed};
 use super::task_summary::{ended, summarize};
 use super::{blocked, old_replicas, swarm_update};
@@ -277,8 +277,7 @@ async fn check_blocked(
 
 /// Returns whether the host of a task confirms that it has an image.
 async fn host_has_image(context: &StepContext, task: &ObservedTask, image: &str) -> bool {
-    let host = super::failure_log::host_of(context, task).await;
-    match host.and_then(|host| context.engine(&host).ok()) {
+    match context.engine_of_task(task).await {
         Some(engine) => engine.inspect_image(image).await.is_ok(),
         None => false,
     }
@@ -295,13 +294,9 @@ enum ContainerState {
 
 /// Asks the hosts about the containers of all replicas that the cluster reports as running.
 async fn container_state(context: &StepContext, tasks: &[ObservedTask], id: &str) -> ContainerState {
-    let running = tasks
-        .iter()
-        .filter(|task| task.service_id == id && task.state == TaskState::Running)
-        .filter(|task| task.desired_state == TaskState::Running);
+    let running = tasks.iter().filter(|task| task.service_id == id && keeps_running(task));
     let asked = running.map(|task| async {
-        let host = context.tasks.host_of(task).await?;
-        let engine = context.engine(&host).ok()?;
+        let engine = context.engine_of_task(task).await?;
         let found = engine.inspect_container(task.container_id.as_deref()?).await.logged()?;
         found.state?.running
     });
@@ -361,7 +356,7 @@ async fn is_updating(context: &StepContext, id: &str) -> Result<bool, StepError>
 pub(super) async fn failure(context: &StepContext, planned: &ServicePlan, task: &ObservedTask) -> StepError {
     let service = planned.service.clone();
     let reason = why_replica_failed(context, task).await;
-    let host = super::failure_log::host_of(context, task).await;
+    let host = context.tasks.host_of(task).await;
     if let Some(taken) = super::published::port_conflict(&reason) {
         return StepError::PortTaken {
             service,
@@ -373,11 +368,7 @@ pub(super) async fn failure(context: &StepContext, planned: &ServicePlan, task: 
         return StepError::NoAddress { service };
     }
     if blocked::lacks_image(&reason) {
-        return StepError::ImageMissing {
-            image: planned.image.to_string(),
-            service,
-            reason,
-        };
+        return StepError::image_missing(&planned.image, &service, reason);
     }
     let log = super::failure_log::of_task(context, task).await;
     if reason.starts_with(UNHEALTHY) {

@@ -22,11 +22,6 @@ pub(crate) fn start_failure(words: &str) -> &str {
     message.trim().trim_end_matches(": unknown")
 }
 
-/// Returns the host that a task ran on, by its name in Hoist.
-pub(crate) async fn host_of(context: &StepContext, task: &ObservedTask) -> Option<String> {
-    context.tasks.host_of(task).await
-}
-
 /// Returns whether a task's container was stopped because it was unhealthy, if its host still
 /// knows.
 ///
@@ -36,7 +31,7 @@ pub(crate) async fn was_unhealthy(context: &StepContext, task: &ObservedTask) ->
     let (true, Some(container)) = (stopped, task.container_id.as_ref()) else {
         return false;
     };
-    let Some(Ok(engine)) = host_of(context, task).await.map(|host| context.engine(&host).cloned()) else {
+    let Some(engine) = context.engine_of_task(task).await else {
         return false;
     };
     let found = engine.inspect_container(container).await.logged();
@@ -48,12 +43,9 @@ pub(crate) async fn was_unhealthy(context: &StepContext, task: &ObservedTask) ->
 /// Returns the last log lines of a task's container. Returns none on errors, because the caller
 /// already reports a failure.
 pub(crate) async fn of_task(context: &StepContext, task: &ObservedTask) -> Vec<String> {
-    let (Some(host), Some(container)) = (host_of(context, task).await, task.container_id.as_ref()) else {
-        return Vec::new();
-    };
-    match context.engine(&host) {
-        Ok(engine) => of_container(context, engine, container).await,
-        Err(_) => Vec::new(),
+    match (context.engine_of_task(task).await, &task.container_id) {
+        (Some(engine), Some(container)) => of_container(context, engine, container).await,
+        _ => Vec::new(),
     }
 }
 

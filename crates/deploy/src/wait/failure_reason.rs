@@ -65,7 +65,7 @@ pub(crate) async fn why_replica_failed(context: &StepContext, task: &ObservedTas
 /// the host asks the registry once more.
 async fn reached_rate_limit(context: &StepContext, task: &ObservedTask) -> Option<String> {
     let image = Some(ImageName::parse(blocked::missing_image(task)?)).filter(|image| !image.is_id())?;
-    let engine = context.engine(&failure_log::host_of(context, task).await?).ok()?;
+    let engine = context.engine_of_task(task).await?;
     let credentials = context.credentials.for_image(&image).await;
     match tokio::time::timeout(REGISTRY_LIMIT, engine.registry_digest(&image, &credentials)).await {
         Ok(Err(EngineError::Image { reason, .. })) if rate_limit::is_reported(&reason) => Some(reason),

@@ -3,9 +3,10 @@
 
 use std::net::IpAddr;
 
+use super::condition::keeps_running;
 use hoist_compose::Project;
-use hoist_engine::observation::{ObservedContainer, ObservedService, ObservedTask, PublishedPort, TaskState};
-use hoist_engine::{Observation, labels, models};
+use hoist_engine::observation::{ObservedContainer, ObservedService, PublishedPort};
+use hoist_engine::{Observation, models};
 use hoist_hosts::Host;
 use hoist_plan::ingress;
 
@@ -78,8 +79,7 @@ pub(crate) fn addresses(
     for service in project.services.values() {
         let mut found = of_containers(observed, &service.name, hosts);
         let runs = of_tasks(observed, &service.name, hosts, &mut found);
-        let is_own = |found: &&ObservedService| found.labels.get(labels::SERVICE) == Some(&service.name);
-        if let Some(running) = observed.services.iter().find(is_own).filter(|_| runs) {
+        if let Some(running) = observed.service(&service.name).filter(|_| runs) {
             found.extend(routes(running, &entrances));
         }
         found.sort();
@@ -99,11 +99,9 @@ pub(crate) fn reached_at<'a>(hosts: &'a [Host], name: &str, otherwise: &'a str) 
 }
 
 fn of_containers(observed: &Observation, service: &str, hosts: &[Host]) -> Vec<PublishedAddress> {
-    let own = |found: &&ObservedContainer| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
     let containers = observed
         .replica_containers()
-        .filter(own)
-        .filter(|found| found.state == "running");
+        .filter(|found| found.service() == service && found.state == "running");
     let ports = containers.flat_map(|container| container.ports.iter().map(move |port| (container, port)));
     let address = |(container, port): (&ObservedContainer, &PublishedPort)| {
         let ip = port.host_ip.as_deref().and_then(|ip| ip.parse::<IpAddr>().ok());
@@ -120,16 +118,13 @@ fn of_containers(observed: &Observation, service: &str, hosts: &[Host]) -> Vec<P
 
 /// Adds the ports of a Swarm service. Returns whether one of its replicas runs.
 fn of_tasks(observed: &Observation, service: &str, hosts: &[Host], found: &mut Vec<PublishedAddress>) -> bool {
-    let own = |found: &&ObservedService| found.labels.get(labels::SERVICE).is_some_and(|name| name == service);
-    let (Some(cluster), Some(running)) = (&observed.cluster, observed.services.iter().find(own)) else {
+    let (Some(cluster), Some(running)) = (&observed.cluster, observed.service(service)) else {
         return false;
     };
-    let runs = |task: &&ObservedTask| task.state == TaskState::Running && task.desired_state == TaskState::Running;
     let mut tasks = observed
         .tasks
         .iter()
-        .filter(|task| task.service_id == running.id)
-        .filter(runs)
+        .filter(|task| task.service_id == running.id && keeps_running(task))
         .peekable();
     if tasks.peek().is_none() {
         return false;
@@ -240,7 +235,8 @@ pub(crate) fn shown(addresses: &[&PublishedAddress]) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hoist_engine::observation::ObservedNode;
+    use hoist_engine::labels;
+    use hoist_engine::observation::{ObservedNode, ObservedTask, TaskState};
     use hoist_hosts::{HostKey, Login, ProviderKind};
     use hoist_test_support::compose_text::loaded;
 

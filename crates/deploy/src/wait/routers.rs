@@ -6,11 +6,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 
-use super::condition::INTERVAL;
+use super::condition::{INTERVAL, keeps_running, ready_if};
 use crate::error::StepError;
 use crate::step_context::StepContext;
 use hoist_engine::error::{Logged, cause_chain};
-use hoist_engine::observation::{ObservedTask, TaskState};
 use hoist_engine::{Engine, EngineError, Progress, WaitError, models};
 use hoist_plan::ingress::NAME;
 
@@ -37,8 +36,7 @@ pub(crate) async fn running(context: &StepContext) -> Result<Option<Vec<Router>>
     };
     let ids = [routers.id.as_str()];
     let (tasks, nodes) = tokio::try_join!(manager.tasks_of(&ids), manager.nodes())?;
-    let runs = |task: &&ObservedTask| task.state == TaskState::Running && task.desired_state == TaskState::Running;
-    let all = tasks.iter().filter(runs).filter_map(|task| {
+    let all = tasks.iter().filter(|task| keeps_running(task)).filter_map(|task| {
         let node = nodes.iter().find(|node| Some(&node.id) == task.node_id.as_ref())?;
         let networks = task.spec.as_ref()?.networks.iter().flatten();
         Some(Router {
@@ -90,10 +88,7 @@ pub(crate) async fn until_all_route(context: &StepContext, names: &[&str]) -> Re
             let lacking = names.iter().filter(|name| unserved.contains_key(**name));
             late.extend(lacking.map(|name| (router.engine.name.clone(), *name)));
         }
-        Ok::<_, EngineError>(match late.is_empty() {
-            true => Progress::Ready(()),
-            false => Progress::Pending(String::new()),
-        })
+        Ok::<_, EngineError>(ready_if(late.is_empty(), ""))
     };
     if let Err(WaitError::Failed(error)) = context.wait(NAME, DNS_LIMIT, INTERVAL).until(check).await? {
         return Err(error.into());

@@ -201,9 +201,8 @@ impl<'a> RouteWatch<'a> {
 
     /// Returns where a replica listens. One that has only just begun to fail may still be starting.
     async fn listeners(&self, task: &ObservedTask) -> BTreeSet<SocketAddr> {
-        let host = failure_log::host_of(self.context, task).await.unwrap_or_default();
-        match (self.context.engine(&host), &task.container_id) {
-            (Ok(engine), Some(id)) if self.has_waited() => engine.listeners(id).await,
+        match (self.context.engine_of_task(task).await, &task.container_id) {
+            (Some(engine), Some(id)) if self.has_waited() => engine.listeners(id).await,
             _ => BTreeSet::new(),
         }
     }

@@ -7,6 +7,7 @@
 use std::collections::BTreeSet;
 
 use super::aborted_start::is_aborted;
+use super::condition::ready_if;
 use super::failure_log;
 use super::failure_reason::{UNHEALTHY, replica_ended, why_replica_failed};
 use crate::error::{RestoredReplicas, StepError};
@@ -110,10 +111,7 @@ async fn until_rolled_back(context: &StepContext, service: &str, id: &str) -> Re
     let finished = context.wait_for(service, || async {
         let found = context.manager()?.service(id).await?;
         let in_progress = found.is_some_and(|found| found.update_state.as_deref() == Some("rollback_started"));
-        Ok(match in_progress {
-            true => Progress::Pending("the rollback is still in progress".to_owned()),
-            false => Progress::Ready(()),
-        })
+        Ok(ready_if(!in_progress, "the rollback is still in progress"))
     });
     match finished.await {
         Ok(()) | Err(StepError::TimedOut { .. }) => {}

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::aborted_start::is_aborted;
-use super::condition::is_alive;
+use super::condition::{is_alive, keeps_running};
 use super::failure_reason::why_it_ended;
 use hoist_engine::observation::{ObservedTask, TaskState};
 use hoist_plan::ServicePlan;
@@ -65,7 +65,6 @@ pub(super) fn summarize(
         .or_else(|| {
             waiting.map(|task| match task.state {
                 TaskState::Preparing => "preparing its image".to_owned(),
-                TaskState::Starting => "starting".to_owned(),
                 TaskState::Pending => "finding a host".to_owned(),
                 _ => "starting".to_owned(),
             })
@@ -74,15 +73,12 @@ pub(super) fn summarize(
         .iter()
         .filter(|task| old.contains(&task.id) && is_alive(task) && !(planned.release.leaves_old && task.is_stopping()));
     TaskSummary {
-        running: new()
-            .filter(|task| task.state == TaskState::Running && task.desired_state == TaskState::Running)
-            .count() as u64,
+        running: new().filter(|task| keeps_running(task)).count() as u64,
         old: awaited.clone().count(),
         stopping: awaited.filter(|task| task.is_stopping()).count(),
         kept: own
             .iter()
-            .filter(|task| old.contains(&task.id))
-            .filter(|task| task.state == TaskState::Running && task.desired_state == TaskState::Running)
+            .filter(|task| old.contains(&task.id) && keeps_running(task))
             .count() as u64,
         given_up: given_up.map(|task| (*task).clone()),
         completed: replicas.completed,

@@ -10,7 +10,8 @@ use bytes::Bytes;
 use tokio::sync::mpsc;
 
 use super::{SnapshotChoice, named_source, on_spare_host, reading_session, snapshots};
-use crate::error::{BackupError, DeployError, UnattendedError};
+use crate::commands::save_file::file;
+use crate::error::{DeployError, UnattendedError};
 use crate::operator::Operator;
 use hoist_compose::Project;
 use hoist_engine::archive::ChunkReader;
@@ -49,10 +50,7 @@ pub async fn copy_out(
     if target.is_dir() {
         target.extend(Path::new(&name).file_name());
     }
-    let unwritable = |error: io::Error| BackupError::Unwritable {
-        path: target.display().to_string(),
-        reason: error.to_string(),
-    };
+    let unwritable = |error: io::Error| file::unwritable(&target, &error);
     if target.symlink_metadata().is_ok() {
         return Err(unwritable(io::Error::other("it exists; name another destination")).into());
     }
@@ -80,7 +78,7 @@ pub async fn copy_out(
         )
     });
     let ended = scratch
-        .stream_script(&["hoist-read", &snapshot.id, path], Vec::new(), Some(sender))
+        .run_script(&["hoist-read", &snapshot.id, path], Vec::new(), Some(sender))
         .await?;
     let written = writing.await.map_err(io::Error::other).flatten();
     if ended.code == NO_SUCH_PATH {

@@ -56,12 +56,8 @@ pub async fn replace(
     if is_dry_run {
         return Ok(pipeline::dry_run(project, operator, &planner).await?.sequence);
     }
-    let command = Command {
-        project,
-        operator,
-        name: Some("backup restore"),
-        words: &format!("backup restore --replace {}", volumes.join(" ")),
-    };
+    let words = format!("backup restore --replace {}", volumes.join(" "));
+    let command = Command::new(project, operator, Some("backup restore"), &words);
     command.change(&planner).await.map(|()| RestorePlan::default())
 }
 

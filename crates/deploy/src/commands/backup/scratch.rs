@@ -237,20 +237,12 @@ impl<'a> Scratch<'a> {
         words: &[&str],
         mounts: Vec<models::Mount>,
     ) -> Result<Vec<u8>, DeployError> {
-        self.run_script(words, mounts).await?.output(action)
+        self.run_script(words, mounts, None).await?.output(action)
     }
 
-    /// Does the same as [`Self::restic`] for a caller that knows more exit codes.
+    /// Does the same as [`Self::restic`] for a caller that knows more exit codes. With a `reader`, sends what it
+    /// prints there.
     pub(super) async fn run_script(
-        &self,
-        words: &[&str],
-        mounts: Vec<models::Mount>,
-    ) -> Result<EndedScript, DeployError> {
-        self.stream_script(words, mounts, None).await
-    }
-
-    /// Does the same as [`Self::run_script`], and sends what it prints to `reader`.
-    pub(super) async fn stream_script(
         &self,
         words: &[&str],
         mounts: Vec<models::Mount>,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use super::isolated::{IfUnwritten, Places};
 use super::scratch::{Scratch, interruptibly};
 use super::{Access, Snapshot, check_file, newest, snapshots};
+use crate::commands::manage_hosts::no_hosts;
 use crate::data::backups::await_run;
 use crate::error::{DeployError, LocatedError};
 use crate::lock::{self, Lock};
@@ -52,16 +53,15 @@ pub(super) fn spare_host(project: &Project, observed: &Observation) -> Result<St
         (!node.active, excluded.count(), held.count(), node.host_name())
     });
     best.map(|node| node.host_name().to_owned())
-        .ok_or_else(|| DeployError::NoHosts {
-            pool: project.pool.name.clone(),
-        })
+        .ok_or_else(|| no_hosts(project))
 }
 
 /// Warns of snapshots that restore, but may lack data.
 async fn warn_of_gaps(scratch: &Scratch<'_>, snapshot: &Snapshot, all: &[Snapshot]) -> Result<(), DeployError> {
     let mut words = vec!["hoist-judge", &snapshot.id];
     words.extend(snapshot.previous(all).map(|own| own.id.as_str()));
-    let (ended, events) = (scratch.run_script(&words, Vec::new()).await?, &scratch.context.events);
+    let ended = scratch.run_script(&words, Vec::new(), None).await?;
+    let events = &scratch.context.events;
     snapshot.foreign_warning().into_iter().for_each(|own| events.emit(own));
     let Some(what) = hoist_engine::backups::warning(ended.code) else {
         return ended.output("measure the snapshot").map(drop);

@@ -15,13 +15,14 @@ mod overlay;
 mod paths;
 pub mod probes;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::pool::firewall::health::RESTART_ENGINE;
 pub use confirmation::Confirmation;
 use examination::{Examination, Replica};
 use hoist_engine::labels;
 use hoist_engine::observation::ObservedService;
+use hoist_plan::problem::Problem;
 pub use hoist_plan::problem::Severity;
 use hoist_plan::shell::word;
 
@@ -103,16 +104,31 @@ pub struct Finding {
 }
 
 impl Finding {
-    fn new(severity: Severity, check: Check, subject: &str, cause: String, command: String) -> Finding {
+    fn new(severity: Severity, check: Check, subject: &str, cause: String, command: impl Into<String>) -> Finding {
         Finding {
             severity,
             check,
             subject: subject.to_owned(),
             cause,
-            command,
+            command: command.into(),
             cure: None,
             evidence: BTreeSet::from([String::new()]),
         }
+    }
+
+    fn of_problem(check: Check, problem: Problem) -> Finding {
+        Finding::new(
+            problem.severity,
+            check,
+            &problem.subject,
+            problem.cause,
+            problem.command,
+        )
+    }
+
+    /// Reports a check that could not run, and may run the next time.
+    fn unchecked(check: Check, subject: &str, cause: String) -> Finding {
+        Finding::new(Severity::Unknown, check, subject, cause, "hoist doctor")
     }
 
     fn with_evidence(self, evidence: impl IntoIterator<Item = impl ToString>) -> Finding {
@@ -179,39 +195,31 @@ pub fn diagnose(examined: &Examination) -> Vec<Finding> {
         (Check::Ingress, &examined.address_problems),
         (Check::Ingress, &examined.record_problems),
     ] {
-        findings.extend(
-            all.iter()
-                .cloned()
-                .map(|one| Finding::new(one.severity, check, &one.subject, one.cause, one.command)),
-        );
+        findings.extend(all.iter().map(|one| Finding::of_problem(check, one.clone())));
     }
-    for problem in examined.firewall_problems.iter().cloned() {
-        let (host, needs_restart) = (&problem.subject, problem.command == RESTART_ENGINE);
-        let finding = Finding::new(problem.severity, Check::Firewall, host, problem.cause, problem.command);
-        findings.push(if needs_restart {
-            finding.with_evidence(["encryption"]).by_engine_restart(host)
+    for problem in &examined.firewall_problems {
+        let finding = Finding::of_problem(Check::Firewall, problem.clone());
+        findings.push(if problem.command == RESTART_ENGINE {
+            finding
+                .with_evidence(["encryption"])
+                .by_engine_restart(&problem.subject)
         } else {
             finding
         });
     }
     findings.extend(examined.data_unchecked.iter().map(|reason| {
         let cause = format!("cannot check whether data is lost: {reason}");
-        Finding::new(Severity::Unknown, Check::Data, "pool", cause, "hoist doctor".to_owned())
+        Finding::unchecked(Check::Data, "pool", cause)
     }));
-    let unchecked = |cause| Finding::new(Severity::Unknown, Check::Task, "pool", cause, "hoist doctor".to_owned());
+    let unchecked = |cause| Finding::unchecked(Check::Task, "pool", cause);
     findings.extend(examined.routes_unchecked.clone().map(unchecked));
     for lost in &examined.lost_data {
         let name = hoist_plan::swarm::service_spec::name(&examined.project, &lost.service);
         // That finding would advise `hoist up`, which refuses.
         findings.retain(|finding| finding.check != Check::Task || finding.subject != name);
         let cause = format!("{lost}; without a backup, run `{}`", lost.start_empty_command());
-        findings.push(Finding::new(
-            Severity::Error,
-            Check::Data,
-            &name,
-            cause,
-            lost.restore_command(),
-        ));
+        let command = lost.restore_command();
+        findings.push(Finding::new(Severity::Error, Check::Data, &name, cause, command));
     }
     sort(&mut findings);
     findings
@@ -262,6 +270,12 @@ fn hoist_for(project: &str, examined: &Examination) -> String {
         true => "hoist".to_owned(),
         false => format!("hoist -p {}", word(project)),
     }
+}
+
+/// Returns `up` for the project that these labels name, or else for that of the file.
+fn up(examined: &Examination, own: &BTreeMap<String, String>) -> String {
+    let project = own.get(labels::PROJECT).unwrap_or(&examined.project);
+    format!("{} up", hoist_for(project, examined))
 }
 
 /// Returns a command of Hoist for a service, or else one of Docker.

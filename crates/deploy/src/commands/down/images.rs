@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 
 use crate::commands::selection::unless_failed;
 use crate::error::DeployError;
-use crate::event::{Event, ImageProgress};
+use crate::event::ImageProgress;
 use crate::operator::Operator;
 use crate::state::brought_images;
 use hoist_compose::Project;
@@ -116,10 +116,7 @@ pub(super) async fn remove(
         }
         if removed {
             count += 1;
-            operator.events.emit(Event::Image {
-                image: name.clone(),
-                progress: ImageProgress::Removed,
-            });
+            operator.events.image(name, ImageProgress::Removed);
         }
     }
     unless_failed(failures).map(|()| count)

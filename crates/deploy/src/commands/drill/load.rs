@@ -4,10 +4,11 @@
 //! with the current fault. So a lost request is one that the remaining hosts did not answer. If the pool
 //! has one address, the clients of routes know only that.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, timeout};
 
@@ -145,13 +146,13 @@ impl Load {
                 for turn in 0_usize.. {
                     ticks.tick().await;
                     while requests.try_join_next().is_some() {}
-                    let mut order = addresses.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                    let mut order = addresses.lock().clone();
                     let first = turn.checked_rem(order.len()).unwrap_or(0);
                     order.rotate_left(first);
                     let (target, samples, at) = (Arc::clone(&target), Arc::clone(&samples), began.elapsed());
                     requests.spawn(in_memory::inherited(async move {
                         let is_good = target.ask(&order).await;
-                        samples.lock().unwrap_or_else(PoisonError::into_inner)[index].push(Sample { at, is_good });
+                        samples.lock()[index].push(Sample { at, is_good });
                     }));
                 }
             }));
@@ -167,12 +168,12 @@ impl Load {
 
     /// Sends further requests to these hosts only.
     pub(super) fn use_addresses(&self, addresses: Vec<String>) {
-        *self.addresses.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
+        *self.addresses.lock() = addresses;
     }
 
     /// Stops the clients, and returns the requests to each target with the target's service.
     pub(super) fn end(self) -> Vec<(String, Vec<Sample>)> {
-        let samples = self.samples.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let samples = self.samples.lock().clone();
         self.targets
             .into_iter()
             .map(|target| target.service)

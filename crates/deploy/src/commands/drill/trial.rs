@@ -17,7 +17,6 @@ use crate::commands::drill::twin::Twin;
 use crate::commands::drill::verdict::{Measurements, Sample, Verdict};
 use crate::commands::{rebalance, up};
 use crate::error::DeployError;
-use crate::event::Events;
 use crate::operator::Operator;
 use crate::pool::{self, Pool};
 use hoist_compose::Project;
@@ -294,10 +293,9 @@ impl Trial<'_> {
     /// Returns an operator that reports no progress, and waits no longer than for a recovery.
     fn quiet(&self) -> Operator {
         Operator {
-            events: Events::new(|_| {}),
             service_timeout: self.options.recovery_timeout,
             audit: Default::default(),
-            ..self.operator.clone()
+            ..self.operator.quiet()
         }
     }
 }

@@ -63,11 +63,7 @@ impl Helper {
             engine.remove_container(&left.id, false, true).await.logged();
         }
         let machine = info.architecture.unwrap_or_default();
-        let unusable = |reason| DeployError::Content {
-            kind: "program",
-            key: hoist_plan::controller::NAME.to_owned(),
-            reason,
-        };
+        let unusable = |reason: String| DeployError::content("program", hoist_plan::controller::NAME, reason);
         let program = Programs::of(&access.operator.state).for_machine(&machine);
         let program = program.map_err(|error| match error {
             IngressError::ControllerNotBuilt { hint, .. } => {

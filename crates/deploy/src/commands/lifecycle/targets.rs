@@ -121,13 +121,7 @@ impl Targets {
             false => None,
         };
         let defined = applied.map_or_else(|| Arc::clone(project), Arc::new);
-        let context = StepContext::new(
-            Arc::clone(project),
-            operator,
-            pool.engines.clone(),
-            None,
-            Arc::default(),
-        );
+        let context = selection.step_context(operator, pool.engines.clone());
         let failed = found.silent.into_iter().map(|error| StepFailure {
             subject: "a host".to_owned(),
             error: error.into(),

@@ -5,7 +5,6 @@ use crate::error::DeployError;
 use crate::steps::images::from_hosts;
 use crate::steps::services;
 use hoist_engine::observation::ObservedService;
-use hoist_engine::transfer::transfer;
 use hoist_engine::{Observation, labels};
 use hoist_plan::operations::volume_move;
 use hoist_plan::resources::images;
@@ -96,12 +95,7 @@ impl RunningMove<'_> {
             if from.image(image.as_str()).await?.is_none() {
                 continue;
             }
-            for arrived in transfer(from, std::slice::from_ref(onto), &image, |_, _| ())
-                .await?
-                .into_values()
-            {
-                arrived?;
-            }
+            from_hosts::copy_to(from, std::slice::from_ref(onto), &image).await?;
         }
         Ok(())
     }

@@ -17,7 +17,7 @@ use crate::commands::save_file::inventory::{SavedSource, SavedVolume, placement}
 use crate::data::paths;
 use crate::error::BackupError;
 use crate::error::DeployError;
-use crate::event::{Event, ResourceKind, ResourceProgress};
+use crate::event::{ResourceKind, ResourceProgress};
 use crate::state::contents::bind_sources::BindSource;
 use crate::steps::bind_copies::saved_copy;
 use hoist_engine::error::{Logged, unless_missing};
@@ -165,8 +165,7 @@ impl Restoring<'_> {
     }
 
     fn report(&self, kind: ResourceKind, name: &str, progress: ResourceProgress) {
-        let name = name.to_owned();
-        self.operator.events.emit(Event::Resource { kind, name, progress });
+        self.operator.events.resource(kind, name, progress);
     }
 }
 

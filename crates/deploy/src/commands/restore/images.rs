@@ -11,7 +11,7 @@ use crate::commands::save_file::file::BackupReader;
 use crate::commands::save_file::inventory::SavedImage;
 use crate::error::BackupError;
 use crate::error::DeployError;
-use crate::event::{Event, ImageProgress};
+use crate::event::ImageProgress;
 use crate::state::revisions::Revisions;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
@@ -89,10 +89,7 @@ impl Restoring<'_> {
             return Ok(image.id.clone());
         }
         let (name, host) = (images::short_id(&image.id), engine.name.clone());
-        let report = |progress| {
-            let image = name.clone();
-            self.operator.events.emit(Event::Image { image, progress });
-        };
+        let report = |progress| self.operator.events.image(&name, progress);
         let progress = |bytes| {
             let host = host.clone();
             report(ImageProgress::Sending { host, bytes });

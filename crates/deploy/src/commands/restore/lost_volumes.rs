@@ -12,7 +12,7 @@ use std::sync::Arc;
 use futures_util::future::LocalBoxFuture;
 
 use super::data::MissingCopy;
-use super::{Restoring, check, projects};
+use super::{Restoring, check, make_ready_keeping_hosts, projects};
 use crate::commands::backup::{self, Snapshot};
 use crate::commands::manage_hosts::needs_groups;
 use crate::commands::save_file::file::{BackupReader, Identities};
@@ -21,7 +21,6 @@ use crate::commands::save_file::inventory::lost_volumes::{self, RestoreFailure, 
 use crate::data::{guard, paths};
 use crate::error::BackupError;
 use crate::error::{DeployError, LocatedError, UnattendedError};
-use crate::hosts::make_ready::{self, HostOptions};
 use crate::lock::held::Held;
 use crate::lock::{self, Lock};
 use crate::operator::Operator;
@@ -60,12 +59,7 @@ pub fn restore_volumes<'a>(
         let words = format!("restore {} --volume {}", inventory.id, volumes.join(" --volume "));
         let work = async |lock: &Lock, operator: &Operator| {
             create_missing_hosts(project, operator).await?;
-            let command = Command {
-                project,
-                operator,
-                name: None,
-                words: &words,
-            };
+            let command = Command::new(project, operator, None, &words);
             let planner = LostVolumes {
                 origin: Origin::File { path, identities },
                 to: None,
@@ -85,15 +79,7 @@ pub(super) async fn create_missing_hosts(project: &Project, operator: &Operator)
     // are not waited for.
     if !pool::survey(project, operator).await?.difference.create.is_empty() {
         // The other hosts may be enough, and the progress has shown each failure.
-        make_ready::make_ready(
-            project,
-            operator,
-            HostOptions {
-                keep_hosts: true,
-                ..HostOptions::default()
-            },
-        )
-        .await?;
+        make_ready_keeping_hosts(project, operator).await?;
     }
     Ok(())
 }

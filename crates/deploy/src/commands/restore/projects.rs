@@ -195,12 +195,7 @@ impl Restoring<'_> {
     pub(super) async fn deploy(&self, restored: RestoredProject<'_>, lock: &Lock) -> Result<(), DeployError> {
         let intent = restored.intent();
         let project = Arc::new(restored.project);
-        let command = Command {
-            project: &project,
-            operator: self.operator,
-            name: Some("restore"),
-            words: self.words,
-        };
+        let command = Command::new(&project, self.operator, Some("restore"), self.words);
         let planner = FromFile {
             intent: &intent,
             contents: Some(&restored.contents),

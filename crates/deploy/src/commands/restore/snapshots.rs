@@ -51,12 +51,7 @@ pub async fn restore_chosen(
     let sources = &volumes.iter().map(source).collect::<Result<BTreeSet<_>, _>>()?;
     let words = &format!("backup restore {}", volumes.join(" "));
     let work = async |lock: Option<&Lock>, operator: &Operator| {
-        let command = Command {
-            project,
-            operator,
-            name: None,
-            words,
-        };
+        let command = Command::new(project, operator, None, words);
         let all = match lock {
             Some(lock) => {
                 create_missing_hosts(project, operator).await?;

@@ -7,7 +7,7 @@ use futures_util::StreamExt;
 use super::{Saving, not_read};
 use crate::commands::save_file::inventory::SavedImage;
 use crate::error::DeployError;
-use crate::event::{Event, ImageProgress};
+use crate::event::ImageProgress;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Engine, ImageName};
 use hoist_plan::resources::{images, platforms};
@@ -57,12 +57,10 @@ impl Saving<'_> {
                 .write(&chunk.map_err(|error| not_read(what, &error))?)
                 .await?;
         }
-        self.operator.events.emit(Event::Image {
-            image: images::short_id(id),
-            progress: ImageProgress::Provided {
-                host: "backup".to_owned(),
-            },
-        });
+        let progress = ImageProgress::Provided {
+            host: "backup".to_owned(),
+        };
+        self.operator.events.image(images::short_id(id), progress);
         Ok(self.writer.end_stream().await?)
     }
 }

@@ -16,7 +16,6 @@ use crate::event::{ContainerProgress, ResourceKind};
 use crate::state::paused_for_save;
 use crate::steps::bind_copies::copied_files;
 use hoist_compose::Project;
-use hoist_compose::model::DeployMode;
 use hoist_engine::error::cause_chain;
 use hoist_engine::host_path::last_part;
 use hoist_engine::observation::{ObservedContainer, ObservedVolume};
@@ -24,6 +23,7 @@ use hoist_engine::{Engine, EngineError, Observation, RetryPolicy, labels, retry}
 use hoist_plan::data::location::Location;
 use hoist_plan::data::{self, DataSource, Ties};
 use hoist_plan::resources::volumes;
+use hoist_plan::swarm::service_changes::is_global;
 
 const UNPAUSING: RetryPolicy = RetryPolicy {
     first: Duration::from_millis(200),
@@ -288,8 +288,7 @@ fn why_left_out(found: &ObservedVolume, projects: &[(Project, Observation)]) -> 
             let Some(source) = sources.find(|source| volumes::is_instance(project, &source.key, found)) else {
                 continue;
             };
-            let is_global = matches!(service.deploy.mode, DeployMode::Global | DeployMode::GlobalJob);
-            if is_global || is_in_use(Location::of(project, &source, observed), &found.host) {
+            if is_global(service) || is_in_use(Location::of(project, &source, observed), &found.host) {
                 return None;
             }
             reason = Some(OTHER_HOST.to_owned());

@@ -12,8 +12,8 @@ mod tests;
 mod writer;
 
 pub use keys::{Identities, Recipients};
-pub(crate) use reader::{BackupReader, verify};
-pub(crate) use writer::BackupWriter;
+pub(crate) use reader::{BackupReader, damaged, verify};
+pub(crate) use writer::{BackupWriter, unwritable};
 
 use aws_lc_rs::digest::{Context, SHA256};
 

@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
+use super::problems::with_command;
 use hoist_compose::Project;
 use hoist_engine::error::Logged;
 use hoist_engine::jobs::{self, BACKUP, Definition, JobState, Missed, time_text};
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{Engines, Observation, labels};
 use hoist_plan::problem::{Problem, Severity};
-use hoist_plan::shell::word;
 use hoist_plan::{backups, controller};
 
 /// One job of the file or of the cluster. Times are seconds since 1970.
@@ -169,8 +169,7 @@ impl JobSummary {
             (_, _, missed) => return Some(controller::of_missed(&self.name, missed.as_ref()?, is_only_scheduled)),
         };
         let cause = format!("{} {cause}", jobs::title(&self.name));
-        let command = format!("hoist {command} {}", word(&self.name));
-        Some(Problem::new(Severity::Warning, &self.name, cause, command))
+        Some(with_command(Severity::Warning, &self.name, cause, command))
     }
 }
 

@@ -9,8 +9,8 @@ use hoist_compose::Project;
 use hoist_engine::Observation;
 use hoist_engine::observation::ObservedNode;
 use hoist_plan::operations::in_service::UpgradeState;
-use hoist_plan::problem::Problem;
 use hoist_plan::problem::Severity::{Error, Note, Warning};
+use hoist_plan::problem::{Problem, Severity};
 use hoist_plan::shell::word;
 use hoist_plan::standing_notes;
 
@@ -113,12 +113,7 @@ fn of_replicas(service: &ServiceSummary, is_in_swarm: bool) -> Option<Problem> {
     } else {
         Warning
     };
-    Some(Problem::new(
-        severity,
-        name,
-        cause,
-        format!("hoist {command} {}", word(name)),
-    ))
+    Some(with_command(severity, name, cause, command))
 }
 
 fn of_update(service: &ServiceSummary) -> Option<Problem> {
@@ -137,10 +132,10 @@ fn of_update(service: &ServiceSummary) -> Option<Problem> {
         UpgradeState::Upgraded => (Note, "confirm"),
         UpgradeState::Paused | UpgradeState::Cancelled | UpgradeState::RollbackPaused => (Warning, "rollback"),
     };
-    Some(Problem::new(
-        severity,
-        &service.name,
-        upgrade.as_str(),
-        format!("hoist {command} {}", word(&service.name)),
-    ))
+    Some(with_command(severity, &service.name, upgrade.as_str(), command))
+}
+
+/// Returns a problem of a service or job, for which this command of Hoist is the way on.
+pub(super) fn with_command(severity: Severity, service: &str, cause: impl Into<String>, command: &str) -> Problem {
+    Problem::new(severity, service, cause, format!("hoist {command} {}", word(service)))
 }

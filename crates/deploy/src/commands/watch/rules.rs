@@ -25,11 +25,7 @@ pub(super) struct ActiveRule {
 }
 
 fn unusable(path: &Path, error: &io::Error) -> DeployError {
-    DeployError::Content {
-        kind: "watched path",
-        key: path.display().to_string(),
-        reason: error.to_string(),
-    }
+    DeployError::content("watched path", path.display(), error)
 }
 
 /// Opens the rules of a service.

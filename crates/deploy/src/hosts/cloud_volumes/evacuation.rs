@@ -32,13 +32,22 @@ pub enum Stranded {
 /// The hosts of a pool, for commands that change them.
 #[derive(Clone, Copy)]
 pub struct Evacuation<'a> {
-    pub held: &'a Held,
-    pub operator: &'a Operator,
-    pub providers: Option<&'a Providers>,
-    pub engines: &'a Engines,
+    held: &'a Held,
+    operator: &'a Operator,
+    providers: &'a Providers,
+    engines: &'a Engines,
 }
 
-impl Evacuation<'_> {
+impl<'a> Evacuation<'a> {
+    pub fn new(held: &'a Held, operator: &'a Operator, providers: &'a Providers, engines: &'a Engines) -> Self {
+        Evacuation {
+            held,
+            operator,
+            providers,
+            engines,
+        }
+    }
+
     /// Moves the volumes off these hosts, attaches those that services wait for, and waits until
     /// their services run. Returns the number of changes.
     pub async fn leave(self, hosts: &[&str], stranded: Stranded) -> Result<usize, DeployError> {
@@ -67,11 +76,7 @@ impl Evacuation<'_> {
 
     /// Does the same as [`Self::leave`] without waiting, for an `up` that has yet to bring images.
     pub async fn move_volumes(self, hosts: &[&str], stranded: Stranded) -> Result<Vec<VolumeChange>, DeployError> {
-        let Some(manager) = self
-            .providers
-            .and_then(Providers::cloud)
-            .and(self.engines.manager.as_ref())
-        else {
+        let Some(manager) = self.providers.cloud().and(self.engines.manager.as_ref()) else {
             return Ok(Vec::new());
         };
         let (nodes, services) = tokio::try_join!(manager.nodes(), manager.services(&[labels::PROJECT]))?;
@@ -79,7 +84,7 @@ impl Evacuation<'_> {
             || services
                 .iter()
                 .any(|found| named_in(constraints(found)).next().is_some());
-        let providers = self.providers.filter(|_| has_volumes);
+        let providers = has_volumes.then_some(self.providers);
         let Some(pool) = PoolVolumes::survey(self.operator, providers, self.engines).await? else {
             return Ok(Vec::new());
         };
@@ -138,12 +143,7 @@ pub async fn rescue(held: &Held, operator: &Operator, survey: &PoolSurvey) -> Re
             break;
         }
     }
-    let evacuation = Evacuation {
-        held,
-        operator,
-        providers: Some(&survey.providers),
-        engines: &survey.engines,
-    };
+    let evacuation = Evacuation::new(held, operator, &survey.providers, &survey.engines);
     let moved = Box::pin(evacuation.move_volumes(&silent, Stranded::Stays)).await;
     super::tolerate_pending_stop(operator, moved.map(|all| all.len()))
 }

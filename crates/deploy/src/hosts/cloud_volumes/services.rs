@@ -7,7 +7,6 @@ use crate::steps::images::from_hosts;
 use crate::steps::networks;
 use hoist_engine::error::{Logged, unless_missing};
 use hoist_engine::observation::{ObservedContainer, ObservedService, TaskState};
-use hoist_engine::transfer::transfer;
 use hoist_engine::{Engine, EngineError, Engines, labels, models};
 use hoist_plan::data;
 use hoist_plan::operations::cloud_volumes::{VolumeChange, constraints, named_in};
@@ -121,12 +120,7 @@ impl PoolVolumes<'_> {
                 && to.image(image.as_str()).await?.is_none()
                 && from.image(image.as_str()).await?.is_some()
             {
-                for arrived in transfer(from, std::slice::from_ref(to), image, |_, _| ())
-                    .await?
-                    .into_values()
-                {
-                    arrived?;
-                }
+                from_hosts::copy_to(from, std::slice::from_ref(to), image).await?;
             }
             for path in &paths {
                 if !to.has_path(path).await? && from.has_path(path).await? {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::{HostChangeContext, REJOIN_TIMEOUT, engines_of};
-use crate::error::{DeployError, HostFailure, HostFailureCause};
+use crate::error::{DeployError, HostFailureCause};
 use crate::hosts::baseline::Baseline;
 use hoist_bootstrap::ReadyHost;
 use hoist_engine::quorum::{Quorum, QuorumAnswer};
@@ -32,22 +32,8 @@ pub(super) async fn restart(
     let outages: Vec<String> = hosts.iter().map(outage).collect();
     work.operator.announce_outages(&outages).await?;
     for host in hosts {
-        let failure = match one_turn(work, host, ready).await {
-            Ok(()) => continue,
-            Err(HostFailureCause::Interrupted) => {
-                let unfinished = vec![format!("host `{}`", host.name)];
-                return Err(DeployError::Interrupted { unfinished });
-            }
-            Err(error) => HostFailure {
-                host: host.name.clone(),
-                error,
-            },
-        };
-        return Err(DeployError::Hosts {
-            failed: vec![failure],
-            total,
-            then: None,
-        });
+        let restarted = one_turn(work, host, ready).await;
+        restarted.map_err(|error| DeployError::of_host(&host.name, error, total))?;
     }
     Ok(())
 }

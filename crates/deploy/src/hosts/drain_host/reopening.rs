@@ -3,10 +3,10 @@
 use super::{INTERVAL, activate, during, not_empty};
 use crate::error::HostFailureCause;
 use crate::operator::Operator;
+use crate::wait::condition::ready_if;
 use crate::wait::old_replicas;
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::wait::Progress as Waiting;
 use hoist_engine::{Engine, EngineError};
 use hoist_plan::swarm::slow_stop;
 
@@ -29,12 +29,7 @@ pub(crate) async fn until_writers_end(
     }
     let subject = format!("host `{host}`");
     let wait = operator.wait_for(&subject, old_replicas::longest_stop(&first), INTERVAL * 5);
-    let waited = wait.until(|| async {
-        Ok(match writers().await?.as_slice() {
-            [] => Waiting::Ready(()),
-            _ => Waiting::Pending(old_replicas::STILL_STOPPING.to_owned()),
-        })
-    });
+    let waited = wait.until(|| async { Ok(ready_if(writers().await?.is_empty(), old_replicas::STILL_STOPPING)) });
     waited.await?.map_err(|error| not_empty(host, error))
 }
 

@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{INTERVAL, PENDING_LIMIT};
+use crate::wait::condition::ready_if;
 use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
-use hoist_engine::wait::{Progress as Waiting, WaitError, wait_until};
+use hoist_engine::wait::{WaitError, wait_until};
 use hoist_engine::{Engine, EngineError, labels};
 use hoist_plan::swarm::replicas::is_job;
 
@@ -41,10 +42,7 @@ async fn wait_briefly(
     let settled = wait_until(PENDING_LIMIT, INTERVAL, || async {
         let mut tasks = manager.tasks_of(&[service]).await?;
         tasks.retain(|task| task.desired_state <= TaskState::Running);
-        Ok(match is_met(&tasks) {
-            true => Waiting::Ready(()),
-            false => Waiting::Pending(format!("{} replicas", tasks.len())),
-        })
+        Ok(ready_if(is_met(&tasks), &format!("{} replicas", tasks.len())))
     });
     match settled.await {
         Ok(()) | Err(WaitError::TimedOut { .. }) => Ok(()),

@@ -131,6 +131,8 @@ async fn of_members(address: &str, operator: &Operator, pool: &Pool) -> Result<V
     let on = |host: &str, command: &str| format!("hoist hosts ssh {} sudo {command} hoist-address", word(host));
     let start = |host: &&str| on(host, "systemctl restart");
     let mut problems = Vec::new();
+    let mut add =
+        |severity, cause: &str, command: String| problems.push(Problem::new(severity, address, cause, command));
     match (&holders[..], unknown) {
         ([], Some(reason)) => return Err(reason),
         ([], None) => {
@@ -139,12 +141,8 @@ async fn of_members(address: &str, operator: &Operator, pool: &Pool) -> Result<V
                 .map(start)
                 .or(serves.map(|host| on(host, "journalctl -u")));
             let command = command.unwrap_or_else(|| "hoist doctor".to_owned());
-            problems.push(Problem::new(
-                Severity::Error,
-                address,
-                "visitors get no answer: no host holds this address",
-                command,
-            ));
+            let cause = "visitors get no answer: no host holds this address";
+            add(Severity::Error, cause, command);
         }
         ([_], _) => {}
         ([first, ..], _) => {
@@ -152,21 +150,12 @@ async fn of_members(address: &str, operator: &Operator, pool: &Pool) -> Result<V
                 "{} hold this address at once; let VRRP (IP protocol 112) pass between the hosts",
                 holders.join(" and ")
             );
-            problems.push(Problem::new(
-                Severity::Error,
-                address,
-                cause,
-                on(first, "journalctl -u"),
-            ));
+            add(Severity::Error, &cause, on(first, "journalctl -u"));
         }
     }
     for host in &stopped {
-        problems.push(Problem::new(
-            Severity::Warning,
-            address,
-            format!("{host} cannot take this address: keepalived does not run there"),
-            start(host),
-        ));
+        let cause = format!("{host} cannot take this address: keepalived does not run there");
+        add(Severity::Warning, &cause, start(host));
     }
     Ok(problems)
 }

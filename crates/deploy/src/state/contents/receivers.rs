@@ -35,12 +35,10 @@ fn token(source: &FileSource) -> Result<String, DeployError> {
 
 fn url(key: String, source: &FileSource) -> Result<String, DeployError> {
     let url = text("URL", &key, source)?;
-    let reason = "it is not one URL that starts with `https://` or `http://`".to_owned();
-    alerts::is_url(&url).then_some(url).ok_or(DeployError::Content {
-        kind: "URL",
-        key,
-        reason,
-    })
+    let reason = "it is not one URL that starts with `https://` or `http://`";
+    alerts::is_url(&url)
+        .then_some(url)
+        .ok_or(DeployError::content("URL", key, reason))
 }
 
 fn access((index, zone): (usize, &DnsZone)) -> Result<Access, DeployError> {
@@ -68,11 +66,7 @@ fn external_account(project: &Project) -> Result<Option<ExternalAccount>, Deploy
     };
     let (kind, key) = ("key", "x-pool.acme.external_account.secret".to_owned());
     let value = text(kind, &key, source)?;
-    hoist_controller::external_account::key(&value).map_err(|reason| DeployError::Content {
-        kind,
-        key,
-        reason: reason.to_owned(),
-    })?;
+    hoist_controller::external_account::key(&value).map_err(|reason| DeployError::content(kind, key, reason))?;
     Ok(Some(ExternalAccount {
         directory: directory.clone(),
         id: id.clone(),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::{KEPT, Revisions, Storage, write_private};
+use super::{KEPT, Revisions, Storage, unreadable, write_private};
 use crate::error::DeployError;
 use hoist_engine::error::{cause_chain, unless_missing};
 use hoist_engine::objects::object_name;
@@ -52,15 +52,15 @@ impl Revisions {
                 let configs = self.failed_configs(manager).await?;
                 for config in &configs[configs.len().saturating_sub(count)..] {
                     if let Some(content) = manager.config_content(&config.id).await? {
-                        found.push(self.read_failed(&config.name, &content)?);
+                        found.push(read(&config.name, &content)?);
                     }
                 }
             }
             Storage::Folder(folder) => {
-                let paths = files(folder).map_err(|error| self.unreadable(folder.display(), &error))?;
+                let paths = files(folder).map_err(|error| unreadable(folder.display(), &error))?;
                 for path in &paths[paths.len().saturating_sub(count)..] {
-                    let content = std::fs::read(path).map_err(|error| self.unreadable(path.display(), &error))?;
-                    found.push(self.read_failed(&path.display().to_string(), &content)?);
+                    let content = std::fs::read(path).map_err(|error| unreadable(path.display(), &error))?;
+                    found.push(read(&path.display().to_string(), &content)?);
                 }
             }
         }
@@ -75,7 +75,7 @@ impl Revisions {
     /// The same as [`Revisions::all`].
     pub async fn add_failed(&self, change: &FailedChange) -> Result<(), DeployError> {
         let now = jiff::Timestamp::now().as_millisecond().to_string();
-        let content = serde_json::to_vec(change).map_err(|error| self.unreadable(&change.command, &error))?;
+        let content = serde_json::to_vec(change).map_err(|error| unreadable(&change.command, &error))?;
         match &self.storage {
             Storage::Cluster(manager) => {
                 let own = BTreeMap::from([
@@ -88,7 +88,7 @@ impl Revisions {
             Storage::Folder(folder) => {
                 let folder = folder.join(FOLDER);
                 let path = folder.join(format!("{now}.json"));
-                write_private(&folder, &path, &content).map_err(|error| self.unreadable(path.display(), &error))?;
+                write_private(&folder, &path, &content).map_err(|error| unreadable(path.display(), &error))?;
             }
         }
         self.keep_failed(KEPT).await
@@ -109,7 +109,7 @@ impl Revisions {
                     }
                     Ok(())
                 };
-                remove().map_err(|error| self.unreadable(folder.display(), &error))?;
+                remove().map_err(|error| unreadable(folder.display(), &error))?;
                 if kept == 0 {
                     // The folder exists only if a change has failed.
                     let _ = std::fs::remove_dir(folder.join(FOLDER));
@@ -121,18 +121,15 @@ impl Revisions {
 
     /// Lists them, the oldest first.
     async fn failed_configs(&self, manager: &Engine) -> Result<Vec<ObservedObject>, DeployError> {
-        let mut configs = manager.configs(&[&self.label()]).await?;
+        let label = format!("{}={}", labels::FAILED_CHANGE, self.project);
+        let mut configs = manager.configs(&[&label]).await?;
         configs.sort_by_key(|config| config.labels.get(labels::FAILED_CHANGE_AT).cloned());
         Ok(configs)
     }
+}
 
-    fn label(&self) -> String {
-        format!("{}={}", labels::FAILED_CHANGE, self.project)
-    }
-
-    fn read_failed(&self, name: &str, content: &[u8]) -> Result<FailedChange, DeployError> {
-        serde_json::from_slice(content).map_err(|error| self.unreadable(name, &error))
-    }
+fn read(name: &str, content: &[u8]) -> Result<FailedChange, DeployError> {
+    serde_json::from_slice(content).map_err(|error| unreadable(name, &error))
 }
 
 /// Name of the subfolder in the folder of the revisions.

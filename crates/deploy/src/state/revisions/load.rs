@@ -35,11 +35,7 @@ pub(crate) fn of_text(project: &Project, text: String, number: u64) -> Result<Pr
     };
     let loaded = hoist_compose::load(&request).map_err(|found| {
         let messages: Vec<&str> = found.iter().map(|finding| finding.message.as_str()).collect();
-        DeployError::Content {
-            kind: "revision",
-            key: number.to_string(),
-            reason: messages.join("; "),
-        }
+        DeployError::content("revision", number, messages.join("; "))
     })?;
     Ok(loaded.project)
 }
@@ -144,14 +140,11 @@ pub fn check_files(
     for file in files(former, known).into_iter().filter(|file| !named.contains(file)) {
         let target = real(file);
         if target.starts_with(&state) || !target.strip_prefix(&directory).is_ok_and(is_visible) {
-            return Err(DeployError::Content {
-                kind: "revision",
-                key: number.to_string(),
-                reason: format!(
-                    "it would send {} to the hosts; to allow that, pass a Compose file that uses this file with `-f`",
-                    file.display()
-                ),
-            });
+            let reason = format!(
+                "it would send {} to the hosts; to allow that, pass a Compose file that uses this file with `-f`",
+                file.display()
+            );
+            return Err(DeployError::content("revision", number, reason));
         }
     }
     Ok(())

@@ -10,8 +10,9 @@ use crate::error::DeployError;
 use crate::operator::Operator;
 use crate::state::built_from;
 use crate::steps::builds;
+use crate::steps::images::from_hosts;
 use hoist_compose::{Project, Service};
-use hoist_engine::{Engine, EngineError, ImageName, transfer};
+use hoist_engine::{Engine, EngineError, ImageName};
 use hoist_plan::order;
 use hoist_plan::resources::{images, own_names};
 
@@ -134,8 +135,7 @@ impl Batch<'_> {
         // Records the time, by which the latest build is found. Not every builder does that.
         self.engine.tag(&built.id, name).await?;
         if project.hosts.is_empty() {
-            let arrived = transfer(self.engine, &[operator.local_engine()?], name, |_, _| ()).await?;
-            arrived.into_values().collect::<Result<Vec<_>, EngineError>>()?;
+            from_hosts::copy_to(self.engine, &[operator.local_engine()?], name).await?;
         }
         Ok(())
     }

@@ -7,7 +7,6 @@ use futures_util::future::{join_all, try_join_all};
 
 use crate::builders::{self, PlatformBuild, PlatformBuilds};
 use crate::error::StepError;
-use crate::event::{Event, ImageProgress};
 use crate::step_context::StepContext;
 use crate::steps::images::{self, aliases, of_system};
 use hoist_engine::{Engine, EngineError, Engines, ImageName, transfer};
@@ -39,18 +38,12 @@ pub(crate) async fn provide(
             _ => {}
         }
         let copying = Box::pin(copy_among_hosts(&context.engines, image, hosts));
-        let copied = context.interrupt.run_until_cancelled(copying).await;
-        let copied = copied.ok_or(StepError::Interrupted)?;
+        let copied = context.unless_interrupted(copying).await?;
         copied.map_err(|error| images::missing(image, service, &error))?;
     } else {
         return Box::pin(images::provide(context, image, service, hosts)).await;
     }
-    for host in hosts.iter().filter(|host| context.engine(host).is_ok()) {
-        context.events.emit(Event::Image {
-            image: image.to_string(),
-            progress: ImageProgress::Provided { host: host.clone() },
-        });
-    }
+    images::report_provided(context, image, hosts);
     Ok(())
 }
 
@@ -128,9 +121,13 @@ pub(crate) async fn copy_among_hosts(
                 reason: format!("it is in no registry, and this machine and the hosts no longer have it{of_platform}"),
             });
         };
-        for arrived in transfer(source, &targets, image, |_, _| ()).await?.into_values() {
-            arrived?;
-        }
+        copy_to(source, &targets, image).await?;
     }
     Ok(())
+}
+
+/// Copies an image without reports of progress. Fails unless it arrives on all targets.
+pub(crate) async fn copy_to(source: &Engine, targets: &[Engine], image: &ImageName) -> Result<(), EngineError> {
+    let outcomes = transfer(source, targets, image, |_, _| ()).await?;
+    outcomes.into_values().try_for_each(|arrived| arrived.map(drop))
 }

@@ -13,7 +13,7 @@ use futures_util::stream;
 use tokio::sync::OnceCell;
 
 use crate::error::StepError;
-use crate::event::{Event, ImageProgress};
+use crate::event::ImageProgress;
 use crate::step_context::StepContext;
 use hoist_bootstrap::glance_download::{self, Download};
 use hoist_bootstrap::{BootstrapError, SshSession};
@@ -74,14 +74,11 @@ pub(crate) async fn provide(
         archive: OnceCell::new(),
     };
     let loads = join_all(engines.values().map(|engine| loader.provide(engine)));
-    let loaded = context.interrupt.run_until_cancelled(loads).await;
+    let loaded = context.unless_interrupted(loads).await;
     if loader.token_was_sent.initialized() {
         glance.revoke_token().await;
     }
-    let ids: Vec<String> = loaded
-        .ok_or(StepError::Interrupted)?
-        .into_iter()
-        .collect::<Result<_, _>>()?;
+    let ids: Vec<String> = loaded?.into_iter().collect::<Result<_, _>>()?;
     // Only now, so that a failure on one host changes nothing on the others.
     for ((engine, id), before) in engines.values().zip(&ids).zip(current) {
         if before.as_ref() != Some(id) {
@@ -208,8 +205,7 @@ impl Loader<'_> {
     }
 
     fn report(&self, progress: ImageProgress) {
-        let image = self.written.to_owned();
-        self.context.events.emit(Event::Image { image, progress });
+        self.context.events.image(self.written, progress);
     }
 }
 

@@ -6,7 +6,7 @@ use futures_util::future::try_join_all;
 
 use super::aliases;
 use crate::error::StepError;
-use crate::event::{Event, ImageProgress};
+use crate::event::ImageProgress;
 use crate::step_context::StepContext;
 use hoist_engine::transfer::transfer_with;
 use hoist_engine::{Engine, EngineError, ImageName, labels};
@@ -67,11 +67,8 @@ pub(crate) async fn send(context: &StepContext, image: &ImageName, service: &str
     }
     let here = this_machine_with(context, image).await?;
     let source = here.as_ref().or(having.first().map(|(host, _)| *host));
-    let source = source.ok_or_else(|| StepError::ImageMissing {
-        image: image.to_string(),
-        service: service.to_owned(),
-        reason: "neither this machine nor a host has the image that is in use".to_owned(),
-    })?;
+    let reason = "neither this machine nor a host has the image that is in use";
+    let source = source.ok_or_else(|| StepError::image_missing(image, service, reason))?;
     let targets = Vec::from_iter(lacking.into_iter().map(|(host, _)| host.clone()));
     if !image.is_id() {
         copy(context, source, &targets, image).await?;
@@ -101,10 +98,7 @@ pub(super) async fn copy(
     targets: &[Engine],
     image: &ImageName,
 ) -> Result<BTreeMap<String, String>, StepError> {
-    let report_progress = |progress| {
-        let image = image.to_string();
-        context.events.emit(Event::Image { image, progress });
-    };
+    let report_progress = |progress| context.events.image(image, progress);
     let sent = transfer_with(source, targets, image, &context.transfer_options(), |host, bytes| {
         let host = host.to_owned();
         report_progress(ImageProgress::Sending { host, bytes });

@@ -7,11 +7,7 @@ use hoist_plan::ServicePlan;
 use hoist_plan::ingress::{Claim, automatic};
 
 pub(super) fn failed(error: impl Into<Failure>) -> StepError {
-    StepError::ServiceFailed {
-        service: hoist_plan::controller::NAME.to_owned(),
-        reason: error.into().to_string(),
-        log: Vec::new(),
-    }
+    StepError::failed(hoist_plan::controller::NAME, error.into().to_string())
 }
 
 /// Gives the routers the newest certificate of each name, or a placeholder.

@@ -9,7 +9,7 @@ use hoist_plan::resources::images::is_in_no_registry;
 use hoist_plan::resources::platforms;
 
 use crate::error::StepError;
-use crate::event::{Event, ImageProgress};
+use crate::event::ImageProgress;
 use crate::step_context::StepContext;
 use crate::steps::images::of_system::{exists, send};
 use hoist_compose::model::Build;
@@ -118,20 +118,11 @@ async fn official(context: &StepContext) -> Result<Result<ImageName, String>, St
 }
 
 fn missing(reason: &str) -> StepError {
-    StepError::ImageMissing {
-        image: OFFICIAL.to_owned(),
-        service: NAME.to_owned(),
-        reason: reason.to_owned(),
-    }
+    StepError::image_missing(OFFICIAL, NAME, reason)
 }
 
 async fn build(context: &StepContext, builder: &Engine, name: &str, refresh: bool) -> Result<String, StepError> {
-    let report_progress = |progress| {
-        context.events.emit(Event::Image {
-            image: name.to_owned(),
-            progress,
-        });
-    };
+    let report_progress = |progress| context.events.image(name, progress);
     let empty = tempfile::tempdir()
         .map_err(|error| missing(&format!("cannot create a temporary folder to build it: {error}")))?;
     let build = Build {

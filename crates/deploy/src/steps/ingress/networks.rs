@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::{old_routers, system_label};
 use crate::error::StepError;
-use crate::event::{Event, ResourceKind, ResourceProgress};
+use crate::event::{ResourceKind, ResourceProgress};
 use crate::step_context::StepContext;
 use crate::steps::{networks, remove_resource};
 use hoist_engine::networks::DEFAULT_MTU;
@@ -80,11 +80,8 @@ pub(super) async fn remove_unused(context: &StepContext, system: &System) -> Res
             remove_resource::network(context, None, &network.name, &network.id).await?;
         } else if is_own {
             let reason = "former routers still have connections; a later change of routes removes it".to_owned();
-            context.events.emit(Event::Resource {
-                kind: ResourceKind::Network,
-                name: network.name,
-                progress: ResourceProgress::Kept { reason },
-            });
+            let kept = ResourceProgress::Kept { reason };
+            context.events.resource(ResourceKind::Network, &network.name, kept);
         }
     }
     Ok(())

@@ -13,13 +13,7 @@ use hoist_plan::engine_releases;
 pub(super) fn check(examined: &Examination) -> Vec<Finding> {
     let unknown = |reason: &str| {
         let cause = format!("quorum, tasks, MTU, DNS, overlay networks and ingress are not checked: {reason}");
-        Finding::new(
-            Severity::Unknown,
-            Check::Quorum,
-            "pool",
-            cause,
-            "hoist doctor".to_owned(),
-        )
+        Finding::unchecked(Check::Quorum, "pool", cause)
     };
     let state = match &examined.cluster {
         Some(Ok(state)) => state,
@@ -46,7 +40,7 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
         &state.nodes,
         state.now.unwrap_or(examined.now),
     );
-    findings.extend(stalled.map(|own| Finding::new(own.severity, Check::Task, &own.subject, own.cause, own.command)));
+    findings.extend(stalled.map(|own| Finding::of_problem(Check::Task, own)));
     findings
 }
 
@@ -73,7 +67,7 @@ fn leaderless(examined: &Examination) -> Option<Finding> {
             "hoist hosts up",
         ),
     };
-    let finding = Finding::new(Severity::Error, Check::Quorum, "pool", cause, command.to_owned());
+    let finding = Finding::new(Severity::Error, Check::Quorum, "pool", cause, command);
     (!managers.is_empty()).then(|| finding.with_evidence(["leader"]))
 }
 
@@ -88,13 +82,7 @@ fn quorum(state: &ClusterState) -> Option<Finding> {
             total.max(1) - 1
         );
         let cause = format!("{cause}; set `x-pool.managers` to an odd number");
-        let finding = Finding::new(
-            Severity::Note,
-            Check::Quorum,
-            "pool",
-            cause,
-            "hoist hosts up".to_owned(),
-        );
+        let finding = Finding::new(Severity::Note, Check::Quorum, "pool", cause, "hoist hosts up");
         return (total > 0 && total % 2 == 0).then_some(finding);
     }
     let margin = match left.saturating_sub(total / 2 + 1) {
@@ -105,16 +93,8 @@ fn quorum(state: &ClusterState) -> Option<Finding> {
         "{left} of {total} managers are reachable, without {}; {margin}",
         some_of(&lost)
     );
-    Some(
-        Finding::new(
-            Severity::Warning,
-            Check::Quorum,
-            "pool",
-            cause,
-            "hoist hosts up".to_owned(),
-        )
-        .with_evidence(lost),
-    )
+    let finding = Finding::new(Severity::Warning, Check::Quorum, "pool", cause, "hoist hosts up");
+    Some(finding.with_evidence(lost))
 }
 
 fn versions(state: &ClusterState) -> Vec<Finding> {
@@ -170,7 +150,7 @@ fn of_service(examined: &Examination, state: &ClusterState, service: &ObservedSe
     } else {
         Severity::Warning
     };
-    let finding = |cause, command| Finding::new(severity, Check::Task, &service.name, cause, command);
+    let finding = |cause, command: String| Finding::new(severity, Check::Task, &service.name, cause, command);
     let logs = || for_service(examined, service, "logs --tail 50", "logs --tail 50");
     let up = || match service.labels.get(labels::PROJECT) {
         Some(project) => format!("{} up", hoist_for(project, examined)),

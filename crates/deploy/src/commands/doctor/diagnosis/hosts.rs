@@ -22,25 +22,12 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
     findings.extend(examined.hosts.iter().filter_map(unlimited_logs));
     if let Some((reason, hint)) = &examined.refusal {
         let cause = format!("{reason}; {hint}");
-        let command = "hoist pki status".to_owned();
-        findings.push(Finding::new(
-            Severity::Error,
-            Check::Certificate,
-            "this machine",
-            cause,
-            command,
-        ));
+        let (subject, command) = ("this machine", "hoist pki status");
+        let finding = Finding::new(Severity::Error, Check::Certificate, subject, cause, command);
+        findings.push(finding);
     }
-    let ca = |expires| {
-        expiry(
-            "pool",
-            "the CA",
-            expires,
-            examined.now,
-            WARN_BEFORE,
-            "hoist pki rotate --ca",
-        )
-    };
+    let rotate = "hoist pki rotate --ca";
+    let ca = |expires| expiry("pool", "the CA", expires, examined.now, WARN_BEFORE, rotate);
     findings.extend(examined.ca_expires.and_then(ca));
     for host in &examined.hosts {
         // A host with a wrong date refuses valid certificates, and new ones would not help.
@@ -68,7 +55,7 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
 fn engine(examined: &Examination, host: &ExaminedHost) -> Option<Finding> {
     let (name, health) = (host.name.as_str(), host.health.as_ref().ok());
     let error = |cause: String, command: &str| {
-        Some(Finding::new(Severity::Error, Check::Host, name, cause, command.to_owned()).with_evidence(["engine"]))
+        Some(Finding::new(Severity::Error, Check::Host, name, cause, command).with_evidence(["engine"]))
     };
     if !host.running {
         return error("the machine is stopped".to_owned(), "hoist hosts up");
@@ -111,32 +98,14 @@ fn engine(examined: &Examination, host: &ExaminedHost) -> Option<Finding> {
 
 fn certificates(host: &str, health: &HostHealth, now: i64) -> impl Iterator<Item = Finding> {
     let rotate = format!("hoist pki rotate --host {}", word(host));
-    let engine = |expires| {
-        expiry(
-            host,
-            "the certificate of the engine",
-            expires,
-            now,
-            WARN_BEFORE,
-            &rotate,
-        )
+    let expiring = |owner: &str, expires: Option<i64>, margin: i64, command: &str| {
+        let name = format!("the certificate of the {owner}");
+        expiry(host, &name, expires?, now, margin, command)
     };
+    let engine = expiring("engine", health.engine_certificate, WARN_BEFORE, &rotate);
     // The engine renews this one by itself, and operators may choose a lifetime of one hour.
-    let node = |expires| {
-        expiry(
-            host,
-            "the certificate of the node",
-            expires,
-            now,
-            0,
-            "hoist hosts up --rejoin",
-        )
-    };
-    let found = [
-        health.engine_certificate.and_then(engine),
-        health.node_certificate.and_then(node),
-    ];
-    found.into_iter().flatten()
+    let node = expiring("node", health.node_certificate, 0, "hoist hosts up --rejoin");
+    engine.into_iter().chain(node)
 }
 
 /// Reports a certificate that has expired, or expires within `margin` seconds.
@@ -148,7 +117,7 @@ pub(super) fn expiry(subject: &str, name: &str, expires: i64, now: i64, margin: 
         left if left < margin => (Severity::Warning, format!("{name} expires on {time}")),
         _ => return None,
     };
-    Some(Finding::new(severity, Check::Certificate, subject, cause, command.to_owned()).with_evidence([name]))
+    Some(Finding::new(severity, Check::Certificate, subject, cause, command).with_evidence([name]))
 }
 
 /// Compares each clock with that of this machine. If most hosts agree with each other but not with
@@ -182,16 +151,11 @@ fn clocks(examined: &Examination) -> Vec<Finding> {
             false => Severity::Error,
         };
         let synchronize = "timedatectl set-ntp true";
-        match host {
-            "" => Finding::new(
-                severity,
-                Check::Clock,
-                "this machine",
-                cause,
-                format!("sudo {synchronize}"),
-            ),
-            host => Finding::new(severity, Check::Clock, host, cause, on_host(host, synchronize)),
-        }
+        let (subject, command) = match host {
+            "" => ("this machine", format!("sudo {synchronize}")),
+            host => (host, on_host(host, synchronize)),
+        };
+        Finding::new(severity, Check::Clock, subject, cause, command)
     };
     wrong.map(finding).collect()
 }
@@ -248,15 +212,7 @@ fn memory(host: &str, health: &HostHealth) -> Option<Finding> {
 fn unlimited_logs(host: &ExaminedHost) -> Option<Finding> {
     let cause = "logs of containers do not rotate, and can fill its disk; set `x-pool.docker.daemon` to \
                  `{log-opts: {max-size: 20m, max-file: \"5\"}}`, which restarts the engines in turns";
-    let finding = || {
-        Finding::new(
-            Severity::Note,
-            Check::Logs,
-            &host.name,
-            cause.to_owned(),
-            "hoist up".to_owned(),
-        )
-    };
+    let finding = || Finding::new(Severity::Note, Check::Logs, &host.name, cause.to_owned(), "hoist up");
     host.health.as_ref().ok()?.keeps_all_logs.then(finding)
 }
 

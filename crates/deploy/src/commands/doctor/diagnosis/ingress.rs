@@ -5,7 +5,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::examination::{Answer, ClusterState, Examination, Probe, ProbeKind, Request, has_ipvs, is_serving};
-use super::{Check, Finding, Severity, for_service, hoist_for, hosts, on_manager, some_of};
+use super::{Check, Finding, Severity, for_service, hosts, on_manager, some_of, up};
 use hoist_engine::labels;
 use hoist_engine::models::{EndpointPortConfigProtocolEnum as Protocol, EndpointPortConfigPublishModeEnum as Mode};
 use hoist_engine::observation::{ObservedIngress, ObservedService, TaskState};
@@ -86,24 +86,18 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
     }
     let mut findings = automatic_certificates(state, examined.now);
     for service in &state.services {
-        if let Err(error) = ingress::claims(std::slice::from_ref(service)) {
-            let (cause, command) = (format!("not checked: {error}"), up(examined, service));
-            findings.push(Finding::new(
-                Severity::Unknown,
-                Check::Ingress,
-                &service.name,
-                cause,
-                command,
-            ));
-        }
         let name = service.name.as_str();
+        if let Err(error) = ingress::claims(std::slice::from_ref(service)) {
+            let (cause, command) = (format!("not checked: {error}"), up(examined, &service.labels));
+            findings.push(Finding::new(Severity::Unknown, Check::Ingress, name, cause, command));
+        }
         for ((_, port), answers) in by_port.range((name, 0)..=(name, u16::MAX)) {
             findings.extend(failures(examined, service, *port, answers));
             let dates = answers.iter().filter_map(|(_, answer)| match answer {
                 Answer::Expires(time) => Some(*time),
                 _ => None,
             });
-            let (what, command) = (format!("the certificate at port {port}"), up(examined, service));
+            let (what, command) = (format!("the certificate at port {port}"), up(examined, &service.labels));
             let expiry = |expires| hosts::expiry(name, &what, expires, examined.now, WARN_BEFORE, &command);
             let routes = ClaimedRoute::of_spec(&service.spec);
             let has_own = routes
@@ -130,28 +124,16 @@ fn automatic_certificates(state: &ClusterState, now: i64) -> Vec<Finding> {
     };
     let all = automatic::statuses(&found.services, &found, now);
     let problems = automatic::problems(&all, &found, &state.nodes).into_iter();
-    let problems =
-        problems.map(|one| Finding::new(one.severity, Check::Certificate, &one.subject, one.cause, one.command));
+    let problems = problems.map(|one| Finding::of_problem(Check::Certificate, one));
     let sound = all.iter().filter(|one| one.problem().is_none());
     let next = sound
         .filter_map(|one| Some((one.expires?, &one.name)))
         .min()
         .map(|(time, name)| {
             let cause = format!("its certificate is the next to expire, at {time}");
-            Finding::new(
-                Severity::Note,
-                Check::Certificate,
-                name,
-                cause,
-                "hoist status".to_owned(),
-            )
+            Finding::new(Severity::Note, Check::Certificate, name, cause, "hoist status")
         });
     problems.chain(next).collect()
-}
-
-fn up(examined: &Examination, service: &ObservedService) -> String {
-    let project = service.labels.get(labels::PROJECT).unwrap_or(&examined.project);
-    format!("{} up", hoist_for(project, examined))
 }
 
 fn failures(examined: &Examination, service: &ObservedService, port: u16, all: &[(&str, &Answer)]) -> Option<Finding> {
@@ -167,7 +149,7 @@ fn failures(examined: &Examination, service: &ObservedService, port: u16, all: &
         some_of(failed.keys()),
         some_of(failed.values())
     );
-    let finding = |command| {
+    let finding = |command: String| {
         let finding = Finding::new(Severity::Error, Check::Ingress, &service.name, cause.clone(), command);
         finding.with_evidence(failed.keys().map(|host| format!("{host} {port}")))
     };
@@ -188,7 +170,7 @@ fn failures(examined: &Examination, service: &ObservedService, port: u16, all: &
             ..finding("hoist doctor".to_owned())
         }
     } else if found.is_none() && !is_of_mesh {
-        finding(up(examined, service))
+        finding(up(examined, &service.labels))
     } else if is_refused && !is_of_mesh {
         finding(on_manager(
             examined,

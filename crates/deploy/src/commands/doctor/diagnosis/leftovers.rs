@@ -4,7 +4,7 @@
 //! the lock of their project, and nobody holds it.
 
 use super::examination::{ClusterState, Examination};
-use super::{Check, Finding, Severity, hoist_for, on_host, on_manager, word};
+use super::{Check, Finding, Severity, hoist_for, on_host, on_manager, up, word};
 use hoist_engine::labels;
 use hoist_plan::ingress;
 
@@ -48,14 +48,9 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
     for container in examined.hosts.iter().flat_map(|host| host.containers.iter().flatten()) {
         // A killed save leaves its locks too, so they do not tell whether it still runs.
         if container.state == "paused" && state.paused_for_save.contains(&container.id) {
-            let project = container.labels.get(labels::PROJECT).unwrap_or(&examined.project);
             let cause = "a `hoist save` that is running or was killed has paused the container".to_owned();
-            add(
-                Severity::Warning,
-                &container.name,
-                cause,
-                format!("{} up", hoist_for(project, examined)),
-            );
+            let command = up(examined, &container.labels);
+            add(Severity::Warning, &container.name, cause, command);
         }
         let kinds = [(labels::RELAY, "an image"), (labels::HOLDS_VOLUME, "a volume")];
         if let Some((_, kind)) = kinds.iter().find(|(label, _)| container.labels.contains_key(*label)) {
@@ -105,13 +100,8 @@ fn of_services(examined: &Examination, state: &ClusterState) -> Vec<Finding> {
             continue;
         };
         let command = format!("{hoist} {command}");
-        findings.push(Finding::new(
-            severity,
-            Check::Orphan,
-            &service.name,
-            cause.to_owned(),
-            command,
-        ));
+        let finding = Finding::new(severity, Check::Orphan, &service.name, cause.to_owned(), command);
+        findings.push(finding);
     }
     findings
 }

@@ -156,14 +156,7 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
     };
     findings.extend(examined.hosts.iter().filter(is_deaf).map(|host| {
         let cause = "its UDP ports and its MTU are not checked: the host cannot record datagrams".to_owned();
-        let finding = Finding::new(
-            Severity::Unknown,
-            Check::Port,
-            &host.name,
-            cause,
-            "hoist doctor".to_owned(),
-        );
-        finding.with_evidence(["recording"])
+        Finding::unchecked(Check::Port, &host.name, cause).with_evidence(["recording"])
     }));
     findings
 }
@@ -209,6 +202,6 @@ fn mtu(examined: &Examination, to: &str, senders: &[(&str, u16)]) -> Finding {
         some_of(senders.iter().map(|(from, _)| from)),
         some_of(affected.iter().map(|network| &network.name)),
     );
-    let finding = Finding::new(Severity::Error, Check::Mtu, to, cause, "hoist up".to_owned());
+    let finding = Finding::new(Severity::Error, Check::Mtu, to, cause, "hoist up");
     finding.with_evidence(senders.iter().map(|(from, _)| from))
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 pub use super::examination::{Answer, Probe, ProbeKind, Request};
 use super::examination::{Examination, Replica, has_ipvs};
-use super::{Check, Finding, Severity, ingress, paths, some_of};
+use super::{Check, Finding, ingress, paths, some_of};
 
 /// About the most addresses that the first replicas of a host ping together. Each takes an entry in
 /// the kernel's ARP table, which has 1,024 for all containers of the host.
@@ -130,7 +130,7 @@ pub(super) fn not_run(examined: &Examination) -> Vec<Finding> {
     }
     let finding = |((host, check), reasons): ((&String, Check), Vec<&String>)| {
         let cause = format!("not checked: {}", some_of(&reasons));
-        Finding::new(Severity::Unknown, check, host, cause, "hoist doctor".to_owned()).with_evidence(reasons)
+        Finding::unchecked(check, host, cause).with_evidence(reasons)
     };
     reasons.into_iter().map(finding).collect()
 }

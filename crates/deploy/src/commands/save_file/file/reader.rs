@@ -235,7 +235,7 @@ impl DecryptedArchive {
     }
 }
 
-fn damaged(path: &Path, reason: &dyn std::fmt::Display) -> BackupError {
+pub(crate) fn damaged(path: &Path, reason: &dyn std::fmt::Display) -> BackupError {
     BackupError::Damaged {
         path: path.display().to_string(),
         reason: reason.to_string(),

@@ -169,7 +169,7 @@ fn close(archive: EncryptedArchive) -> io::Result<()> {
     file.get_ref().sync_all()
 }
 
-fn unwritable(path: &Path, reason: &dyn std::fmt::Display) -> BackupError {
+pub(crate) fn unwritable(path: &Path, reason: &dyn std::fmt::Display) -> BackupError {
     BackupError::Unwritable {
         path: path.display().to_string(),
         reason: reason.to_string(),

@@ -127,20 +127,13 @@ pub(super) fn of_spec(spec: &models::ServiceSpec) -> Workload {
     let template = spec.task_template.clone().unwrap_or_default();
     let reserved = Reservation::of_task(&template);
     let rules = template.placement.unwrap_or_default();
-    let own = spec.labels.clone().unwrap_or_default();
     let mode = spec.mode.clone().unwrap_or_default();
     let condition = template.restart_policy.and_then(|policy| policy.condition);
     let spread = rules.preferences.into_iter().flatten();
-    let service = ObservedService {
-        name: spec.name.clone().unwrap_or_default(),
-        labels: own.into_iter().collect(),
-        ..ObservedService::default()
-    };
     // `up` reports a label that is not valid. The ingress serves no routes for it.
-    let claims = ingress::claims(std::slice::from_ref(&service)).unwrap_or_default();
-    let routes = claims.iter().flat_map(|claim| &claim.routes);
+    let routes = ingress::ClaimedRoute::of_spec(spec).into_iter();
     Workload {
-        name: service.name.clone(),
+        name: spec.name.clone().unwrap_or_default(),
         recovery: if mode.global.is_some() || mode.global_job.is_some() {
             Recovery::Global
         } else if condition == Some(models::TaskSpecRestartPolicyConditionEnum::NONE) {
@@ -148,7 +141,7 @@ pub(super) fn of_spec(spec: &models::ServiceSpec) -> Workload {
         } else {
             Recovery::Rescheduled
         },
-        is_system: service.labels.contains_key(labels::SYSTEM),
+        is_system: spec.labels.as_ref().is_some_and(|own| own.contains_key(labels::SYSTEM)),
         can_scale: false,
         constraints: rules.constraints.unwrap_or_default(),
         spread: spread.filter_map(|rule| rule.spread?.spread_descriptor).collect(),
