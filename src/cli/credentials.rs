@@ -48,7 +48,7 @@ impl CiSession {
             .environment
             .runtime_directory()
             .unwrap_or_else(std::env::temp_dir);
-        let state = unpack(&credentials, &path).map_err(|source| CliError::FileUnwritable { path, source })?;
+        let state = unpack(&credentials, &path).map_err(CliError::unwritable(&path))?;
         let (name, pools) = (credentials[0].name.clone(), credentials.into_iter().map(|own| own.pool));
         settings.act_as_pipeline(&name, pools.collect(), state.path());
         Ok(CiSession { name, _state: state })

@@ -17,10 +17,11 @@ use std::path::{Path, PathBuf};
 use super::error::CliError;
 use super::fetch::EnvFiles;
 use super::settings::Settings;
-use hoist_compose::Diagnostic;
 use hoist_compose::dotenv::{self, Variables};
+use hoist_compose::load::FileReader;
 use hoist_compose::model::Encrypted;
 use hoist_compose::overlay::Overlay;
+use hoist_compose::{Diagnostic, LoadRequest, Stages};
 
 /// The names of Compose files, in Docker Compose's order of preference.
 const NAMES: [&str; 4] = [
@@ -58,6 +59,27 @@ pub struct ProjectFiles {
     /// What `--env` has added.
     pub overlay: Option<Overlay>,
     pub originals: environments::Originals,
+}
+
+impl ProjectFiles {
+    /// Returns the request that loads these texts of the files, with all services.
+    pub fn request<'a>(
+        &self,
+        texts: &[(PathBuf, String)],
+        stages: Stages,
+        read: &'a FileReader<'a>,
+    ) -> LoadRequest<'a> {
+        LoadRequest {
+            files: texts.to_vec(),
+            directory: self.directory.clone(),
+            name: self.name.clone(),
+            environment: self.variables.clone(),
+            profiles: self.profiles.clone(),
+            services: Vec::new(),
+            stages,
+            read,
+        }
+    }
 }
 
 /// Finds the files and all settings that belong to them.
@@ -239,10 +261,7 @@ impl<'s> Search<'s> {
             let path = self.here().join(&file);
             let bytes = reader.read(&path);
             reader.check().and_then(|()| reader.check_settings(&path))?;
-            let bytes = bytes.map_err(|source| CliError::FileUnreadable {
-                path: file.clone(),
-                source,
-            })?;
+            let bytes = bytes.map_err(CliError::unreadable(&file))?;
             Ok::<_, CliError>((file, String::from_utf8_lossy(&bytes).into_owned()))
         };
         let existing = self

@@ -1,7 +1,7 @@
 //! Defines the errors of all commands and their exit codes.
 
 use std::io::ErrorKind;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use super::interrupt;
 use crate::bootstrap::BootstrapError;
@@ -74,6 +74,22 @@ pub enum CliError {
 }
 
 impl CliError {
+    /// Returns the conversion of an error in reading this file.
+    pub(crate) fn unreadable(path: &Path) -> impl Fn(std::io::Error) -> CliError + Copy {
+        move |source| CliError::FileUnreadable {
+            path: path.to_owned(),
+            source,
+        }
+    }
+
+    /// Returns the conversion of an error in writing this file.
+    pub(crate) fn unwritable(path: &Path) -> impl Fn(std::io::Error) -> CliError + Copy {
+        move |source| CliError::FileUnwritable {
+            path: path.to_owned(),
+            source,
+        }
+    }
+
     /// Returns the exit code. Each kind of failure has its own, listed in
     /// `docs/reference/output.md`.
     pub fn exit_code(&self) -> u8 {
@@ -215,12 +231,14 @@ fn failure_texts(error: &DeployError, output: &Output) -> Vec<String> {
         DeployError::Hosts { failed, then, .. } => {
             let texts = failed.iter().map(|failure| {
                 let log = match &failure.error {
-                    HostFailureCause::Bootstrap(error) => log_of(error),
-                    HostFailureCause::ServerLogin { console, .. } => console.clone(),
-                    HostFailureCause::Provider(error) => last_log_lines(error),
-                    _ => Vec::new(),
+                    HostFailureCause::Bootstrap(
+                        BootstrapError::Install { output: log, .. } | BootstrapError::Step { output: log, .. },
+                    )
+                    | HostFailureCause::Provider(HostError::StoppedAtBoot { output: log, .. })
+                    | HostFailureCause::ServerLogin { console: log, .. } => log.as_slice(),
+                    _ => &[],
                 };
-                shown::render(&failure.error, &log, failure.error.hint().as_deref())
+                shown::render(&failure.error, log, failure.error.hint().as_deref())
             });
             let then = then.iter().flat_map(|error| failure_texts(error, output));
             // A cause that names no host is the same for all.
@@ -366,20 +384,6 @@ DeployError::Unattended(error) => error.hint(),
         | DeployError::Steps { .. }
         | DeployError::Silent { .. } => return None,
     })
-}
-
-fn log_of(error: &BootstrapError) -> Vec<String> {
-    match error {
-        BootstrapError::Install { output, .. } | BootstrapError::Step { output, .. } => output.clone(),
-        _ => Vec::new(),
-    }
-}
-
-fn last_log_lines(error: &HostError) -> Vec<String> {
-    match error {
-        HostError::StoppedAtBoot { output, .. } => output.clone(),
-        _ => Vec::new(),
-    }
 }
 
 fn of_unattended(error: &UnattendedError) -> u8 {

@@ -29,6 +29,11 @@ pub(crate) fn read_bytes(path: &Path) -> std::io::Result<Vec<u8>> {
     once(&PIPES, path.canonicalize().unwrap_or_else(|_| path.to_owned()), read)
 }
 
+/// Returns a path for messages: relative to a folder, if it is in there.
+pub(crate) fn shown_path(path: &Path, folder: &Path) -> String {
+    path.strip_prefix(folder).unwrap_or(path).display().to_string()
+}
+
 fn once<K: Ord, E>(
     known: &Mutex<BTreeMap<K, Vec<u8>>>,
     key: K,

@@ -1,27 +1,29 @@
 //! Executes `confirm`, `rollback`, `cancel` and `resume`, and the equivalent options of `up`.
 
-use std::sync::Arc;
-
 use super::error::CliError;
 use super::options::waiting::WaitFlags;
+use super::project;
 use super::settings::Settings;
 use crate::ui::output::Output;
-use hoist_compose::Project;
+use hoist_deploy::commands::in_service;
 use hoist_plan::operations::in_service::Decision;
 
-/// Applies the decision to the named services and shows the progress. Without names, it applies to
-/// all services with a matching upgrade.
+/// Finds the project, applies the decision to the named services and shows the progress. Without
+/// names, it applies to all services with a matching upgrade.
 pub async fn decide(
-    project: Arc<Project>,
     decision: Decision,
     services: &[String],
     waiting: &WaitFlags,
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
+    let project = match decision {
+        Decision::RollBack => project::load_to_roll_back(settings, output)?,
+        Decision::Confirm | Decision::Cancel | Decision::Resume => project::load_or_recall(settings, output)?,
+    };
     if settings.dry_run {
         let operator = settings.read_only_operator(output);
-        let planned = hoist_deploy::commands::in_service::planned(&project, &operator, decision, services).await?;
+        let planned = in_service::planned(&project, &operator, decision, services).await?;
         let effect = match decision {
             Decision::Confirm => "keeps its new version; the previous one is removed",
             Decision::RollBack => "returns to its previous version",
@@ -36,9 +38,6 @@ pub async fn decide(
         }
         return Ok(());
     }
-    let progress = settings.progress(output);
-    let operator = waiting.operator(settings, progress.events());
-    let outcome = hoist_deploy::commands::in_service::decide(project, &operator, decision, services).await;
-    progress.finish();
-    Ok(outcome?)
+    let command = async |operator: &_| in_service::decide(project, operator, decision, services).await;
+    Ok(waiting.with_progress(settings, output, command).await?)
 }

@@ -29,13 +29,7 @@ pub fn start(arguments: &GlobalArguments, environment: &Environment, output: &Ou
         return Ok(());
     };
     let destination = match &arguments.log_file {
-        Some(path) => {
-            let file = open(path).map_err(|source| CliError::FileUnwritable {
-                path: path.clone(),
-                source,
-            })?;
-            Destination::File(file)
-        }
+        Some(path) => Destination::File(open(path).map_err(CliError::unwritable(path))?),
         None => Destination::Stderr(output.clone()),
     };
     let format = tracing_subscriber::fmt::layer()

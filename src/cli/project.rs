@@ -43,7 +43,6 @@ enum Needs {
 /// There is no Compose file, a file is unreadable, or the loader finds errors.
 pub fn load(settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
     let loaded = load_all(&[], Stages::default(), Needs::Place, settings, output)?;
-    diagnostics::report(output, &loaded.warnings);
     Ok(Arc::new(loaded.project))
 }
 
@@ -70,7 +69,6 @@ fn without_replicas(
         ..Stages::default()
     };
     let loaded = load_all(services, stages, needs, settings, output)?;
-    diagnostics::report(output, &loaded.warnings);
     Ok(Arc::new(loaded.project))
 }
 
@@ -113,7 +111,6 @@ pub fn load_to_roll_back(settings: &Settings, output: &Output) -> Result<Arc<Pro
 
 fn checked(services: &[String], needs: Needs, settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
     let loaded = load_all(services, Stages::default(), needs, settings, output)?;
-    diagnostics::report(output, &loaded.warnings);
     check_no_environment(&loaded.project, settings, output)?;
     if !loaded.refused.is_empty() {
         return Err(CliError::Compose(loaded.refused));
@@ -328,6 +325,7 @@ fn load_all(
         let absolute = settings.environment.directory.join(&*file);
         *file = hoist_compose::normal_path(&absolute.display().to_string()).into();
     }
+    diagnostics::report(output, &loaded.warnings);
     Ok(loaded)
 }
 

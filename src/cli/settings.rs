@@ -298,6 +298,15 @@ impl Settings {
         }
     }
 
+    /// Returns an operator without progress, which would mix with the output of containers. Ctrl-C
+    /// asks it to stop.
+    pub(crate) fn following_operator(&self, output: &Output) -> Operator {
+        Operator {
+            interrupt: super::interrupt::on_signals(),
+            ..self.read_only_operator(output)
+        }
+    }
+
     /// Returns the operator for a command that handles signals itself.
     pub fn operator_until(
         &self,

@@ -3,7 +3,7 @@
 use clap::Args;
 
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::audit as shown;
@@ -16,20 +16,17 @@ use hoist_deploy::DeployError;
 /// cluster keeps the last 1,000 records. Fails if a record was changed or removed.
 #[derive(Debug, Args)]
 pub struct AuditArguments {
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
 }
 
 /// Loads the project and prints the audit records of its pool.
 pub async fn audit(arguments: AuditArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let project = project::load_or_recall(settings, output)?;
     let log = hoist_deploy::commands::audit::read(&project, &settings.read_only_operator(output)).await?;
-    output.data(
-        &arguments
-            .format
-            .choose(shown::table(&log.records), shown::json(&log.records))?,
-    );
+    arguments
+        .format
+        .print(shown::table(&log.records), shown::json(&log.records), output)?;
     if log.faults.is_empty() {
         return Ok(());
     }

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use crate::cli::dry_run;
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::options::scope::parse_time;
 use crate::cli::options::waiting::WaitFlags;
 use crate::cli::project;
@@ -33,9 +33,8 @@ pub struct BackupArguments {
 enum BackupCommand {
     /// List the backups in the repository
     Ls {
-        /// Output format; can also be a Go template
-        #[arg(long, default_value = "table", value_name = "FORMAT")]
-        format: TableFormat,
+        #[command(flatten)]
+        format: FormatOption,
     },
     /// Make a backup with the deployed settings, and wait for its end
     Now,
@@ -124,10 +123,10 @@ pub async fn backup(arguments: BackupArguments, settings: &Settings, output: &Ou
             let all = settings
                 .with_progress(output, None, async |operator| backup::list(&project, operator).await)
                 .await?;
-            output.data(&format.choose(shown::snapshots(&all), shown::snapshots_json(&all))?);
+            format.print(shown::snapshots(&all), shown::snapshots_json(&all), output)?;
         }
         BackupCommand::Now => {
-            let operator = jobs::operator(settings, output);
+            let operator = settings.following_operator(output);
             let job = ScheduledJob::find(&project, BACKUP, &operator)
                 .await?
                 .ok_or_else(|| backup::not_set_up(&project))?;
@@ -148,16 +147,15 @@ pub async fn backup(arguments: BackupArguments, settings: &Settings, output: &Ou
             to,
             waiting,
         } => {
-            let progress = settings.progress(output);
-            let operator = waiting.operator(settings, progress.events());
-            let (choice, is_dry_run) = (&choice.into(), settings.dry_run);
-            let outcome = if replace {
-                Box::pin(backup::replace(&project, &operator, &volumes, choice, is_dry_run)).await
-            } else {
-                restore_chosen(&project, &operator, &volumes, choice, to.as_deref(), is_dry_run).await
+            let (choice, is_dry_run) = (&SnapshotChoice::from(choice), settings.dry_run);
+            let command = async |operator: &_| {
+                if replace {
+                    Box::pin(backup::replace(&project, operator, &volumes, choice, is_dry_run)).await
+                } else {
+                    restore_chosen(&project, operator, &volumes, choice, to.as_deref(), is_dry_run).await
+                }
             };
-            progress.finish();
-            let planned = outcome?;
+            let planned = waiting.with_progress(settings, output, command).await?;
             if is_dry_run {
                 output.data(&shown::restore(&planned, replace));
             }
@@ -179,10 +177,9 @@ pub async fn backup(arguments: BackupArguments, settings: &Settings, output: &Ou
             settings.with_progress(output, None, copy).await?;
         }
         BackupCommand::Verify { waiting } => {
-            let progress = settings.progress(output);
-            let outcome = backup::verify(&project, &waiting.operator(settings, progress.events())).await;
-            progress.finish();
-            output.data(&shown::snapshots(&outcome?));
+            let command = async |operator: &_| backup::verify(&project, operator).await;
+            let verified = waiting.with_progress(settings, output, command).await?;
+            output.data(&shown::snapshots(&verified));
             output.remark(
                 "These backups restore: the repository is whole, and the services start on them. \
                  Nothing was compared with the live data.",

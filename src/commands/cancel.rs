@@ -3,9 +3,9 @@
 use clap::Args;
 
 use crate::cli::error::CliError;
+use crate::cli::in_service;
 use crate::cli::options::waiting::WaitFlags;
 use crate::cli::settings::Settings;
-use crate::cli::{in_service, project};
 use crate::ui::output::Output;
 use hoist_plan::operations::in_service::Decision;
 
@@ -23,14 +23,6 @@ pub struct CancelArguments {
 
 /// Finds the project by name or Compose file and stops the upgrades.
 pub async fn cancel(arguments: CancelArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load_or_recall(settings, output)?;
-    in_service::decide(
-        project,
-        Decision::Cancel,
-        &arguments.services,
-        &WaitFlags::default(),
-        settings,
-        output,
-    )
-    .await
+    let waiting = &WaitFlags::default();
+    in_service::decide(Decision::Cancel, &arguments.services, waiting, settings, output).await
 }

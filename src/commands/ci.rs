@@ -42,20 +42,13 @@ pub async fn ci(arguments: CiArguments, settings: &Settings, output: &Output) ->
         let change = match &arguments.command {
             CiCommand::Create { name } => format!("admits a new SSH key and certificate of pipeline `{name}`"),
             CiCommand::Revoke { name } => {
-                super::pki::check_known(
-                    &[format!("{name}@{}", hoist_bootstrap::pki::Enrolment::PIPELINE)],
-                    &project,
-                    settings,
-                    output,
-                )
-                .await?;
+                let operator = format!("{name}@{}", hoist_bootstrap::pki::Enrolment::PIPELINE);
+                super::pki::check_known(&[operator], &project, settings, output).await?;
                 format!("refuses the SSH keys of pipeline `{name}`, {}", super::pki::NEW_CA)
             }
         };
-        return dry_run::show(
-            dry_run::on_hosts(&change, &[], &project, settings, output).await?,
-            output,
-        );
+        let changes = dry_run::on_hosts(&change, &[], &project, settings, output).await?;
+        return dry_run::show(changes, output);
     }
     match arguments.command {
         CiCommand::Create { name } => {

@@ -107,10 +107,10 @@ pub async fn config(arguments: ConfigArguments, settings: &Settings, output: &Ou
         let project = command.files.load(&arguments.services_asked, command.stages())?.project;
         let pinned = digests::override_file(&project, &settings.read_only_operator(output)).await?;
         if arguments.lock_image_digests {
-            return command.write(&match &arguments.format {
-                RequestedFormat::Default | RequestedFormat::Yaml => digests::yaml(&pinned),
-                RequestedFormat::Json => format!("{pinned:#}\n"),
-                RequestedFormat::Other(other) => return Err(unknown_format(other, "`yaml` or `json`")),
+            return command.write(&if command.is_json()? {
+                format!("{pinned:#}\n")
+            } else {
+                digests::yaml(&pinned)
             });
         }
         command.files.add("image digests", pinned.to_string());
@@ -175,35 +175,30 @@ impl ConfigRun<'_> {
     /// Returns the whole project, or the merged files without normalization.
     fn whole(&self) -> Result<(), CliError> {
         let asked = self.arguments;
-        let format = match &asked.format {
-            RequestedFormat::Default | RequestedFormat::Yaml => ConfigFormat::Yaml,
-            RequestedFormat::Json => ConfigFormat::Json,
-            RequestedFormat::Other(other) => {
-                // Docker Compose validates the files first.
-                if asked.no_interpolate {
-                    self.model()?;
-                } else {
-                    self.load(&asked.services_asked, self.stages())?;
-                }
-                return Err(unknown_format(other, "`yaml` or `json`"));
-            }
-        };
+        // Docker Compose validates the files before the format.
         let text = if asked.no_interpolate {
             let model = self.model()?;
-            match format {
-                ConfigFormat::Yaml => model.yaml(),
-                ConfigFormat::Json => model.json(),
-            }
+            if self.is_json()? { model.json() } else { model.yaml() }
         } else {
             let loaded = self.load(&asked.services_asked, self.stages())?;
             // The process ends next. Freeing a large project takes a twentieth of its time.
             let loaded = std::mem::ManuallyDrop::new(loaded);
-            match format {
-                ConfigFormat::Yaml => loaded.canonical.yaml(),
-                ConfigFormat::Json => json(&loaded)?,
+            if self.is_json()? {
+                json(&loaded)?
+            } else {
+                loaded.canonical.yaml()
             }
         };
         self.write(&text)
+    }
+
+    /// Returns whether a document is printed as JSON, not as YAML.
+    fn is_json(&self) -> Result<bool, CliError> {
+        match &self.arguments.format {
+            RequestedFormat::Default | RequestedFormat::Yaml => Ok(false),
+            RequestedFormat::Json => Ok(true),
+            RequestedFormat::Other(other) => Err(unknown_format(other, "`yaml` or `json`")),
+        }
     }
 
     fn write(&self, text: &str) -> Result<(), CliError> {
@@ -212,10 +207,7 @@ impl ConfigRun<'_> {
             return Ok(());
         }
         match asked.output.as_ref().filter(|path| !path.as_os_str().is_empty()) {
-            Some(path) => std::fs::write(path, text).map_err(|source| CliError::FileUnwritable {
-                path: path.clone(),
-                source,
-            }),
+            Some(path) => std::fs::write(path, text).map_err(CliError::unwritable(path)),
             None => {
                 self.output.exact(text);
                 Ok(())
@@ -305,11 +297,6 @@ impl ConfigRun<'_> {
 /// Returns the formats that the shell offers.
 fn formats() -> Vec<CompletionCandidate> {
     ["yaml", "json"].map(CompletionCandidate::new).into()
-}
-
-enum ConfigFormat {
-    Yaml,
-    Json,
 }
 
 fn json(loaded: &Loaded) -> Result<String, CliError> {

@@ -3,7 +3,7 @@
 use clap::Args;
 
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::options::scope::ScopeOptions;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
@@ -21,9 +21,8 @@ pub struct ImagesArguments {
     /// Print only image ids
     #[arg(short, long)]
     quiet: bool,
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
 }
 
 /// Loads the project and prints the images of its containers.

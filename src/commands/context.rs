@@ -51,10 +51,10 @@ pub async fn context(arguments: ContextArguments, settings: &Settings, output: &
             hint: Some(format!("run `docker context rm {name}` if you no longer need it")),
         });
     }
+    let stale = own
+        .iter()
+        .filter(|name| wanted.iter().all(|context| context.name != **name));
     if settings.dry_run {
-        let stale = own
-            .iter()
-            .filter(|name| wanted.iter().all(|context| context.name != **name));
         let written = wanted.iter().map(|context| format!("+ context {}", context.name));
         return dry_run::show(written.chain(stale.map(|name| format!("- context {name}"))), output);
     }
@@ -68,10 +68,7 @@ pub async fn context(arguments: ContextArguments, settings: &Settings, output: &
             .map_err(failed(&context.name))?;
         output.data(&format!("{}\n", context.name));
     }
-    for name in own
-        .iter()
-        .filter(|name| wanted.iter().all(|context| context.name != **name))
-    {
+    for name in stale {
         store.remove(name).map_err(failed(name))?;
         output.message(&format!("removed context `{name}`"));
     }

@@ -1,5 +1,7 @@
 //! Implements `hoist cp`.
 
+use std::path::Path;
+
 use clap::Args;
 
 use crate::cli::error::CliError;
@@ -110,10 +112,7 @@ async fn upload(
                 .await
         }
         path => {
-            let source = copy.local_source().map_err(|source| CliError::FileUnreadable {
-                path: path.into(),
-                source,
-            })?;
+            let source = copy.local_source().map_err(CliError::unreadable(Path::new(path)))?;
             access.recorded("cp to", copy.upload(&replicas, &source)).await
         }
     };

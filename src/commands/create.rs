@@ -39,9 +39,6 @@ pub async fn create(arguments: CreateArguments, settings: &Settings, output: &Ou
         return plan::show(&project, &(&options).into(), settings, output).await;
     }
     changes::ask_about_volumes(&project, &mut options, settings, output).await;
-    let progress = settings.progress(output);
-    let operator = arguments.waiting.operator(settings, progress.events());
-    let outcome = hoist_deploy::commands::up::up(project, &operator, &options).await;
-    progress.finish();
-    Ok(outcome?)
+    let command = async |operator: &_| hoist_deploy::commands::up::up(project, operator, &options).await;
+    Ok(arguments.waiting.with_progress(settings, output, command).await?)
 }

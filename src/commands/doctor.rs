@@ -3,7 +3,7 @@
 use clap::Args;
 
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::doctor as shown;
@@ -34,9 +34,8 @@ pub struct DoctorArguments {
     /// Restart one service or one engine if that is a safe fix, then check again
     #[arg(long)]
     heal: bool,
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
 }
 
 /// Loads the project, examines its pool and prints the findings.
@@ -68,7 +67,9 @@ pub async fn doctor(arguments: DoctorArguments, settings: &Settings, output: &Ou
         (finding.cause, finding.command) = (output.worded(&finding.cause), output.command(&finding.command));
     }
     let findings = &found.findings;
-    output.data(&arguments.format.choose(shown::table(findings), shown::json(findings))?);
+    arguments
+        .format
+        .print(shown::table(findings), shown::json(findings), output)?;
     output.remark(&shown::summary(&project.pool.name, &found));
     if let Ok(Some(cure)) = diagnosis::cure(findings) {
         output.remark(&format!("`hoist doctor --heal` restarts {}", shown::restarted(cure)));

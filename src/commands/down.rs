@@ -12,7 +12,7 @@ use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
 use hoist_compose::Project;
-use hoist_deploy::commands::down::{DownOptions, RemovedImages};
+use hoist_deploy::commands::down::{self, DownOptions, RemovedImages};
 
 /// Stop and remove services and networks.
 ///
@@ -83,11 +83,10 @@ pub(crate) async fn remove(
     output: &Output,
 ) -> Result<(), CliError> {
     if settings.dry_run {
-        let plan = hoist_deploy::commands::down::plan(&project, &settings.read_only_operator(output), &options).await?;
+        let plan = down::plan(&project, &settings.read_only_operator(output), &options).await?;
         output.data(&crate::ui::plan::render(&plan));
         return Ok(());
     }
-    let progress = settings.progress(output);
-    let operator = waiting.operator(settings, progress.events());
-    Ok(hoist_deploy::commands::down::down(project, &operator, options).await?)
+    let command = async |operator: &_| down::down(project, operator, options).await;
+    Ok(waiting.with_progress(settings, output, command).await?)
 }

@@ -65,10 +65,7 @@ pub async fn to_stdout(archive: Archive) -> Result<(), CliError> {
 
 /// Replaces a regular file only when the archive is complete.
 async fn to_file(archive: Archive, path: &Path) -> Result<(), CliError> {
-    let fail = |source| CliError::FileUnwritable {
-        path: path.to_owned(),
-        source,
-    };
+    let fail = CliError::unwritable(path);
     if path.symlink_metadata().is_ok_and(|found| !found.is_file()) {
         return write(archive, tokio::fs::File::create(path).await.map_err(fail)?, fail).await;
     }

@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 use clap::{Args, Subcommand};
 
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::options::lock::LockArguments;
 use crate::cli::project;
 use crate::cli::settings::Settings;
@@ -20,9 +20,8 @@ use crate::ui::output::Output;
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true)]
 pub struct HistoryArguments {
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
     /// Show values that may be secret
     #[arg(long)]
     show_values: bool,
@@ -69,6 +68,7 @@ pub async fn history(arguments: HistoryArguments, settings: &Settings, output: &
     if !arguments.show_values {
         history.redact(&project);
     }
-    output.data(&arguments.format.choose(shown::table(&history), shown::json(&history))?);
-    Ok(())
+    arguments
+        .format
+        .print(shown::table(&history), shown::json(&history), output)
 }

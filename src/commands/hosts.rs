@@ -11,7 +11,7 @@ use clap::{Args, Subcommand};
 use crate::bootstrap;
 use crate::cli::dry_run;
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::output::{Output, Stream};
@@ -65,9 +65,8 @@ struct HostsLsArguments {
     /// Print only names
     #[arg(short, long)]
     quiet: bool,
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
 }
 
 #[derive(Debug, Args)]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::options::lock::LockArguments;
 use crate::cli::project;
 use crate::cli::settings::Settings;
@@ -51,9 +51,8 @@ struct ImageLsArguments {
     /// Print only image ids
     #[arg(short, long)]
     quiet: bool,
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
 }
 
 /// Send images of this machine to the hosts, without a registry.

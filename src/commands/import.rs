@@ -78,10 +78,7 @@ pub fn import(arguments: ImportArguments, settings: &Settings, output: &Output) 
     let imported = hoist_import::import(&request).map_err(CliError::Compose)?;
     diagnostics::report(output, &imported.warnings);
     match arguments.output.filter(|_| !settings.dry_run) {
-        Some(path) => {
-            let written = std::fs::write(here.join(&path), imported.text);
-            written.map_err(|source| CliError::FileUnwritable { path, source })
-        }
+        Some(path) => std::fs::write(here.join(&path), imported.text).map_err(CliError::unwritable(&path)),
         None => {
             output.exact(&imported.text);
             Ok(())

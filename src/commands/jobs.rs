@@ -3,7 +3,7 @@
 use clap::{Args, Subcommand};
 
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::jobs as shown;
@@ -29,9 +29,8 @@ pub struct JobsArguments {
 enum JobsCommand {
     /// List the jobs with their last and their next run
     Ls {
-        /// Output format; can also be a Go template
-        #[arg(long, default_value = "table", value_name = "FORMAT")]
-        format: TableFormat,
+        #[command(flatten)]
+        format: FormatOption,
     },
 }
 
@@ -40,19 +39,8 @@ pub async fn jobs(arguments: JobsArguments, settings: &Settings, output: &Output
     let JobsCommand::Ls { format } = arguments.command;
     let (project, _) = project::load_running(&[], settings, output)?;
     let all = status::list_jobs(&project, &settings.read_only_operator(output)).await?;
-    output.data(&format.choose(
-        shown::table(&all),
-        crate::ui::tables::array(all.iter().map(status::JobSummary::json)),
-    )?);
-    Ok(())
-}
-
-/// Returns an operator without progress, which would mix with the output of a run.
-pub(super) fn operator(settings: &Settings, output: &Output) -> Operator {
-    Operator {
-        interrupt: crate::cli::interrupt::on_signals(),
-        ..settings.read_only_operator(output)
-    }
+    let json = crate::ui::tables::array(all.iter().map(status::JobSummary::json));
+    format.print(shown::table(&all), json, output)
 }
 
 /// Prints the output of a run until its end.
@@ -62,22 +50,17 @@ pub(super) async fn follow(
     operator: &Operator,
     output: &Output,
 ) -> Result<Run, CliError> {
-    let mut printer = LogPrinter::new(
-        output,
-        LogStyle {
-            prefix: false,
-            colour: false,
-            raw: false,
-        },
-        std::iter::empty(),
-    );
-    let print = |LogLine {
-                     source, text, stderr, ..
-                 }| {
+    let style = LogStyle {
+        prefix: false,
+        colour: false,
+        raw: false,
+    };
+    let mut printer = LogPrinter::new(output, style, std::iter::empty());
+    let print = |line: LogLine| {
         printer.print(&ReplicaLine {
-            name: source,
-            text,
-            stderr,
+            name: line.source,
+            text: line.text,
+            stderr: line.stderr,
             timestamp: None,
         })
     };

@@ -30,9 +30,8 @@ pub async fn kill(arguments: KillArguments, settings: &Settings, output: &Output
     let mut selection = arguments.replicas.select(settings, output)?;
     selection.one_offs = true;
     selection.by_labels |= includes_orphans(arguments.remove_orphans, settings)?;
-    let progress = settings.progress(output);
-    let operator = settings.operator(progress.events(), None);
-    if lifecycle::kill(&selection, &operator, &arguments.signal, settings.dry_run).await? == 0 {
+    let command = async |operator: &_| lifecycle::kill(&selection, operator, &arguments.signal, settings.dry_run).await;
+    if settings.with_progress(output, None, command).await? == 0 {
         output.remark("no container to kill");
     }
     Ok(())

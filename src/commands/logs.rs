@@ -7,7 +7,6 @@ use crate::cli::options::scope::{Period, ScopeOptions};
 use crate::cli::settings::Settings;
 use crate::ui::logs::{self as shown, LogPrinter, ReplicaLine};
 use crate::ui::output::{Output, Stream};
-use hoist_deploy::Operator;
 use hoist_deploy::commands::logs::{Logs, SYSTEM_SERVICES};
 use hoist_deploy::commands::selection::Selection;
 use hoist_engine::logs::LogOptions;
@@ -86,11 +85,8 @@ pub(crate) async fn print(
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
-    let operator = Operator {
-        // Ctrl-C ends a followed log without an error.
-        interrupt: crate::cli::interrupt::on_signals(),
-        ..settings.read_only_operator(output)
-    };
+    // Ctrl-C ends a followed log without an error.
+    let operator = settings.following_operator(output);
     let mut logs = match of_requests {
         true => Logs::of_requests(&selection, &operator, &options).await?,
         false => Logs::open(&selection, &operator, &options).await?,

@@ -6,7 +6,7 @@ use clap::Args;
 use futures_util::future::join_all;
 
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
@@ -27,9 +27,8 @@ pub struct LsArguments {
     /// Print only names
     #[arg(short, long)]
     quiet: bool,
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
 }
 
 fn parse_filter(text: &str) -> Result<String, String> {

@@ -37,10 +37,7 @@ pub fn man(arguments: ManArguments, is_dry_run: bool, output: &Output) -> Result
         }
         return std::fs::create_dir_all(&directory)
             .and_then(|()| clap_mangen::generate_to(command, &directory))
-            .map_err(|source| CliError::FileUnwritable {
-                path: directory,
-                source,
-            });
+            .map_err(CliError::unwritable(&directory));
     }
     for name in &arguments.command {
         let Some(found) = command.find_subcommand(name) else {

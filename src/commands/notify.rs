@@ -29,14 +29,8 @@ pub async fn notify(arguments: NotifyArguments, settings: &Settings, output: &Ou
         let pool = hoist_deploy::pool::reached(&project, &settings.read_only_operator(output)).await?;
         let mut webhooks = Vec::new();
         if let Some(manager) = &pool.engines.manager {
-            webhooks.extend(
-                manager
-                    .alerts()
-                    .await
-                    .map_err(hoist_deploy::DeployError::from)?
-                    .deliveries
-                    .into_keys(),
-            );
+            let alerts = manager.alerts().await.map_err(hoist_deploy::DeployError::from)?;
+            webhooks.extend(alerts.deliveries.into_keys());
         }
         return dry_run::show(webhooks.iter().map(|name| format!("+ a message to {name}")), output);
     }

@@ -21,7 +21,6 @@ pub struct PauseArguments {
 /// Loads the project and pauses its containers.
 pub async fn pause(arguments: PauseArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let selection = arguments.replicas.select(settings, output)?;
-    let progress = settings.progress(output);
-    let operator = arguments.lock.apply(settings.operator(progress.events(), None));
-    Ok(lifecycle::set_paused(&selection, &operator, true, settings.dry_run).await?)
+    let command = async |operator: &_| lifecycle::set_paused(&selection, operator, true, settings.dry_run).await;
+    Ok(arguments.lock.with_progress(settings, output, None, command).await?)
 }

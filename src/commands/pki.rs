@@ -5,7 +5,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use crate::bootstrap::pki::Protection;
 use crate::cli::dry_run;
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui;
@@ -31,9 +31,8 @@ Examples:
 enum PkiCommand {
     /// List the CA, the certificates of hosts and operators, and signing requests
     Status {
-        /// Output format; can also be a Go template
-        #[arg(long, default_value = "table", value_name = "FORMAT")]
-        format: TableFormat,
+        #[command(flatten)]
+        format: FormatOption,
     },
     /// Replace the keys and certificates of engines, one host at a time
     Rotate {
@@ -100,7 +99,7 @@ pub async fn pki(arguments: PkiArguments, settings: &Settings, output: &Output) 
         PkiCommand::Migrate => return migrate(&project, settings, output).await,
         PkiCommand::Status { format } => {
             let identities = status::status(&project, &reader).await?;
-            output.data(&format.choose(ui::pki::status(&identities), ui::pki::status_json(&identities))?);
+            format.print(ui::pki::status(&identities), ui::pki::status_json(&identities), output)?;
             return Ok(());
         }
         PkiCommand::Protect(arguments) => {
@@ -199,10 +198,8 @@ pub async fn trust(
             }
             None => "gets a request of this machine, unless that is enrolled".to_owned(),
         };
-        return dry_run::show(
-            dry_run::on_hosts(&change, &[], project, settings, output).await?,
-            output,
-        );
+        let changes = dry_run::on_hosts(&change, &[], project, settings, output).await?;
+        return dry_run::show(changes, output);
     }
     let command = async |operator: &Operator| {
         Ok::<_, CliError>(match &arguments.approve {

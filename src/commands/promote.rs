@@ -60,12 +60,8 @@ pub async fn promote(arguments: PromoteArguments, settings: &Settings, output: &
         if to.dry_run {
             return Ok(());
         }
-        let progress = to.progress(output);
-        let outcome = promotion
-            .run(&project, &arguments.waiting.operator(&to, progress.events()))
-            .await;
-        progress.finish();
-        Ok(outcome?)
+        let command = async |operator: &_| promotion.run(&project, operator).await;
+        Ok(arguments.waiting.with_progress(&to, output, command).await?)
     };
     work.await.map_err(|error: CliError| {
         if to.env == settings.env {

@@ -3,7 +3,7 @@
 use clap::{ArgAction, Args};
 
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::options::scope::ScopeOptions;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
@@ -48,9 +48,8 @@ pub struct PsArguments {
     /// Do not truncate commands, ids and mounts
     #[arg(long)]
     no_trunc: bool,
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
 }
 
 fn parse_filter(text: &str) -> Result<String, String> {

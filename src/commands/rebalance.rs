@@ -9,6 +9,7 @@ use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
 use crate::ui::tables;
+use hoist_deploy::commands::rebalance;
 
 /// Spread replicas evenly over the hosts, moving as few as possible.
 ///
@@ -35,12 +36,7 @@ pub async fn rebalance(arguments: RebalanceArguments, settings: &Settings, outpu
     arguments.format.only_with_dry_run(arguments.dry_run)?;
     let project = project::load_to_deploy(settings, output)?;
     if arguments.dry_run {
-        let moves = hoist_deploy::commands::rebalance::moves(
-            &project,
-            &settings.read_only_operator(output),
-            &arguments.services,
-        )
-        .await?;
+        let moves = rebalance::moves(&project, &settings.read_only_operator(output), &arguments.services).await?;
         output.data(
             &arguments
                 .format
@@ -48,9 +44,6 @@ pub async fn rebalance(arguments: RebalanceArguments, settings: &Settings, outpu
         );
         return Ok(());
     }
-    let progress = settings.progress(output);
-    let operator = arguments.waiting.operator(settings, progress.events());
-    let outcome = hoist_deploy::commands::rebalance::rebalance(project, &operator, &arguments.services).await;
-    progress.finish();
-    Ok(outcome?)
+    let command = async |operator: &_| rebalance::rebalance(project, operator, &arguments.services).await;
+    Ok(arguments.waiting.with_progress(settings, output, command).await?)
 }

@@ -29,11 +29,8 @@ pub async fn recover(arguments: RecoverArguments, settings: &Settings, output: &
     let from = arguments.host.as_deref();
     let pool = project.pool.name.clone();
     let recovered = if settings.yes && !settings.dry_run {
-        let progress = settings.progress(output);
-        let operator = settings.operator(progress.events(), None);
-        let outcome = hoist_deploy::commands::recover::recover(project, &operator, from).await;
-        progress.finish();
-        outcome?
+        let command = async |operator: &_| hoist_deploy::commands::recover::recover(project, operator, from).await;
+        settings.with_progress(output, None, command).await?
     } else {
         // Managers may be electing a leader: wait for the result.
         let operator = Operator {

@@ -37,7 +37,6 @@ pub async fn restart(arguments: RestartArguments, settings: &Settings, output: &
         no_deps: arguments.no_deps,
         dry_run: settings.dry_run,
     };
-    let progress = settings.progress(output);
-    let operator = arguments.waiting.operator(settings, progress.events());
-    Ok(lifecycle::restart(&selection, &operator, &options).await?)
+    let command = async |operator: &_| lifecycle::restart(&selection, operator, &options).await;
+    Ok(arguments.waiting.with_progress(settings, output, command).await?)
 }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use clap::{ArgGroup, Args};
 
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::options::waiting::WaitFlags;
 use crate::cli::passphrase;
 use crate::cli::project;
@@ -43,9 +43,8 @@ pub struct RestoreArguments {
     /// Restore only this lost volume or path into the running project, and start its services
     #[arg(long, value_name = "VOLUME", conflicts_with = "check")]
     volume: Vec<String>,
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
     #[command(flatten)]
     waiting: WaitFlags,
 }
@@ -56,10 +55,11 @@ pub async fn restore(arguments: RestoreArguments, settings: &Settings, output: &
         Some(path) => Identities::of_passphrase(&passphrase::read(path)?),
         None => identities(&arguments.identity.unwrap_or_default())?,
     };
+    let backup = &arguments.backup;
     let inventory = if arguments.check {
-        restore::check(&arguments.backup, &identities).await?
+        restore::check(backup, &identities).await?
     } else if settings.dry_run {
-        let mut inventory = restore::check(&arguments.backup, &identities).await?;
+        let mut inventory = restore::check(backup, &identities).await?;
         if !arguments.volume.is_empty() {
             let project = project::load_to_deploy(settings, output)?;
             lost_volumes::select(&project, &mut inventory, &arguments.volume)
@@ -68,29 +68,22 @@ pub async fn restore(arguments: RestoreArguments, settings: &Settings, output: &
         inventory
     } else if !arguments.volume.is_empty() {
         let project = project::load_to_deploy(settings, output)?;
-        let progress = settings.progress(output);
-        let operator = arguments.waiting.operator(settings, progress.events());
-        let outcome =
-            restore::restore_volumes(&project, &operator, &arguments.backup, &identities, &arguments.volume).await;
-        progress.finish();
-        outcome?
+        let command = async |operator: &_| {
+            restore::restore_volumes(&project, operator, backup, &identities, &arguments.volume).await
+        };
+        arguments.waiting.with_progress(settings, output, command).await?
     } else {
         let target = project::load_with(&[], settings, output)?;
-        let progress = settings.progress(output);
-        let operator = arguments.waiting.operator(settings, progress.events());
-        let outcome = restore::restore(&target, &operator, &arguments.backup, &identities).await;
-        progress.finish();
-        outcome?
+        let command = async |operator: &_| restore::restore(&target, operator, backup, &identities).await;
+        arguments.waiting.with_progress(settings, output, command).await?
     };
-    output.data(&(arguments.format).choose(shown::table(&inventory), shown::json(&inventory))?);
-    Ok(())
+    arguments
+        .format
+        .print(shown::table(&inventory), shown::json(&inventory), output)
 }
 
 fn identities(path: &Path) -> Result<Identities, CliError> {
     let invalid = |reason| std::io::Error::new(std::io::ErrorKind::InvalidData, reason);
     let read = std::fs::read_to_string(path).and_then(|text| Identities::of_file(&text).map_err(invalid));
-    read.map_err(|source| CliError::FileUnreadable {
-        path: path.to_owned(),
-        source,
-    })
+    read.map_err(CliError::unreadable(path))
 }

@@ -3,9 +3,9 @@
 use clap::Args;
 
 use crate::cli::error::CliError;
+use crate::cli::in_service;
 use crate::cli::options::waiting::WaitFlags;
 use crate::cli::settings::Settings;
-use crate::cli::{in_service, project};
 use crate::ui::output::Output;
 use hoist_plan::operations::in_service::Decision;
 
@@ -21,15 +21,6 @@ pub struct ResumeArguments {
 
 /// Finds the project by name or Compose file and continues its upgrades.
 pub async fn resume(arguments: ResumeArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load_or_recall(settings, output)?;
     let waiting = &arguments.waiting;
-    in_service::decide(
-        project,
-        Decision::Resume,
-        &arguments.services,
-        waiting,
-        settings,
-        output,
-    )
-    .await
+    in_service::decide(Decision::Resume, &arguments.services, waiting, settings, output).await
 }

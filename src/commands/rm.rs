@@ -59,9 +59,8 @@ pub async fn rm(arguments: RmArguments, settings: &Settings, output: &Output) ->
     if !(arguments.force || settings.yes || dry_run || is_confirmed(&operator, output).await?) {
         return Ok(());
     }
-    let progress = settings.progress(output);
-    let operator = arguments.waiting.operator(settings, progress.events());
-    Ok(lifecycle::remove(&selection, &operator, &names, &options).await?)
+    let command = async |operator: &_| lifecycle::remove(&selection, operator, &names, &options).await;
+    Ok(arguments.waiting.with_progress(settings, output, command).await?)
 }
 
 /// Asks for a confirmation. The end of the input means no.

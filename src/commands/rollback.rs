@@ -8,6 +8,7 @@ use crate::cli::settings::Settings;
 use crate::cli::{in_service, project};
 use crate::ui::output::Output;
 use crate::ui::plan as shown;
+use hoist_deploy::commands::history;
 use hoist_plan::operations::in_service::Decision;
 
 /// Undo a failed change or an in-service upgrade, or restore a revision of the project.
@@ -35,28 +36,16 @@ pub struct RollbackArguments {
 
 /// Finds the project by name or Compose file and rolls back.
 pub async fn rollback(arguments: RollbackArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load_to_roll_back(settings, output)?;
     let waiting = &arguments.waiting;
     if let Some(number) = arguments.to {
+        let project = project::load_to_roll_back(settings, output)?;
         if settings.dry_run {
-            let plan = hoist_deploy::commands::history::planned(&project, &settings.read_only_operator(output), number)
-                .await?;
+            let plan = history::planned(&project, &settings.read_only_operator(output), number).await?;
             output.data(&shown::render(&plan));
             return Ok(());
         }
-        let progress = settings.progress(output);
-        let operator = waiting.operator(settings, progress.events());
-        let outcome = hoist_deploy::commands::history::roll_back_to(project, &operator, number).await;
-        progress.finish();
-        return Ok(outcome?);
+        let command = async |operator: &_| history::roll_back_to(project, operator, number).await;
+        return Ok(waiting.with_progress(settings, output, command).await?);
     }
-    in_service::decide(
-        project,
-        Decision::RollBack,
-        &arguments.services,
-        waiting,
-        settings,
-        output,
-    )
-    .await
+    in_service::decide(Decision::RollBack, &arguments.services, waiting, settings, output).await
 }

@@ -162,7 +162,7 @@ async fn run_scheduled(
     settings: &Settings,
     output: &Output,
 ) -> Result<(), CliError> {
-    let (name, operator) = (&arguments.words[0], jobs::operator(settings, output));
+    let (name, operator) = (&arguments.words[0], settings.following_operator(output));
     if settings.dry_run {
         output.data(&format!("would let the controller run `{name}`"));
         return Ok(());

@@ -6,7 +6,7 @@ use clap::{ArgGroup, Args};
 
 use crate::cli::dry_run;
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::options::lock::LockArguments;
 use crate::cli::passphrase;
 use crate::cli::project;
@@ -43,9 +43,8 @@ pub struct SaveArguments {
     /// Leave out the data of hosts that are down
     #[arg(long)]
     skip_unreachable: bool,
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
     #[command(flatten)]
     lock: LockArguments,
 }
@@ -81,11 +80,9 @@ pub async fn save(arguments: SaveArguments, settings: &Settings, output: &Output
             output,
         );
     }
-    let progress = settings.progress(output);
-    let operator = arguments.lock.apply(settings.operator(progress.events(), None));
-    let outcome = save::save(&project, &operator, &arguments.backup, recipients, options).await;
-    progress.finish();
-    let inventory = outcome?;
-    output.data(&(arguments.format).choose(shown::table(&inventory), shown::json(&inventory))?);
-    Ok(())
+    let command = async |operator: &_| save::save(&project, operator, &arguments.backup, recipients, options).await;
+    let inventory = arguments.lock.with_progress(settings, output, None, command).await?;
+    arguments
+        .format
+        .print(shown::table(&inventory), shown::json(&inventory), output)
 }

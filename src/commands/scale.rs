@@ -57,10 +57,8 @@ pub async fn scale(arguments: ScaleArguments, settings: &Settings, output: &Outp
     if settings.dry_run {
         return plan::show(&project, &intent, settings, output).await;
     }
-    let progress = settings.progress(output);
-    let operator = arguments.waiting.operator(settings, progress.events());
-    let outcome = hoist_deploy::commands::up::scale(project, &operator, &replicas, &intent).await;
-    progress.finish();
+    let command = async |operator: &_| hoist_deploy::commands::up::scale(project, operator, &replicas, &intent).await;
+    let outcome = arguments.waiting.with_progress(settings, output, command).await;
     match outcome.map_err(CliError::from) {
         Err(error) if detach => Err(error.shown_as_compose(output)),
         other => other,

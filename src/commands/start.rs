@@ -24,7 +24,6 @@ pub struct StartArguments {
 /// Loads the project and starts its stopped replicas.
 pub async fn start(arguments: StartArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let selection = arguments.replicas.select(settings, output)?;
-    let progress = settings.progress(output);
-    let operator = arguments.waiting.operator(settings, progress.events());
-    Ok(lifecycle::start(&selection, &operator, settings.dry_run).await?)
+    let command = async |operator: &_| lifecycle::start(&selection, operator, settings.dry_run).await;
+    Ok(arguments.waiting.with_progress(settings, output, command).await?)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use clap::Args;
 
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::options::scope::ScopeOptions;
 use crate::cli::settings::Settings;
 use crate::ui::lists;
@@ -31,9 +31,8 @@ pub struct StatsArguments {
     /// Do not truncate ids
     #[arg(long)]
     no_trunc: bool,
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
 }
 
 /// Loads the project and prints measurements until the operator interrupts.

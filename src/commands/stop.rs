@@ -33,7 +33,6 @@ pub async fn stop(arguments: StopArguments, settings: &Settings, output: &Output
         timeout: arguments.timeout.map(Duration::from_secs),
         dry_run: settings.dry_run,
     };
-    let progress = settings.progress(output);
-    let operator = arguments.waiting.operator(settings, progress.events());
-    Ok(lifecycle::stop(&selection, &operator, &options).await?)
+    let command = async |operator: &_| lifecycle::stop(&selection, operator, &options).await;
+    Ok(arguments.waiting.with_progress(settings, output, command).await?)
 }

@@ -3,7 +3,7 @@
 use clap::Args;
 
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::options::scope::ScopeOptions;
 use crate::cli::settings::Settings;
 use crate::ui::lists;
@@ -19,9 +19,8 @@ pub struct TopArguments {
     /// Open the view of `hoist monitor` instead
     #[arg(long, conflicts_with = "format")]
     live: bool,
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
 }
 
 /// Loads the project and prints its processes.
@@ -33,6 +32,6 @@ pub async fn top(arguments: TopArguments, settings: &Settings, output: &Output) 
     let pool = selection.connect(&settings.read_only_operator(output)).await?;
     let report = inspect::processes(&selection, &pool).await?;
     let (table, json) = lists::processes(&report.rows, !selection.project.hosts.is_empty());
-    output.data(&arguments.format.choose(table, json)?);
+    arguments.format.print(table, json, output)?;
     Ok(unless_failed(report.failures)?)
 }

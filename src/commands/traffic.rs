@@ -6,7 +6,7 @@ use clap::Args;
 use jiff::Timestamp;
 
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::options::scope::parse_time;
 use crate::cli::project;
 use crate::cli::settings::Settings;
@@ -33,9 +33,8 @@ pub struct TrafficArguments {
     /// Keep showing a span of that length
     #[arg(short, long)]
     watch: bool,
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
 }
 
 fn seconds_ago(text: &str) -> Result<i64, String> {

@@ -21,7 +21,6 @@ pub struct UnpauseArguments {
 /// Loads the project and unpauses its containers.
 pub async fn unpause(arguments: UnpauseArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let selection = arguments.replicas.select(settings, output)?;
-    let progress = settings.progress(output);
-    let operator = arguments.lock.apply(settings.operator(progress.events(), None));
-    Ok(lifecycle::set_paused(&selection, &operator, false, settings.dry_run).await?)
+    let command = async |operator: &_| lifecycle::set_paused(&selection, operator, false, settings.dry_run).await;
+    Ok(arguments.lock.with_progress(settings, output, None, command).await?)
 }

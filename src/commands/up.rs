@@ -93,14 +93,7 @@ pub struct UpArguments {
 /// Loads the project, applies it and prints the addresses of its services.
 pub async fn up(arguments: UpArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     if let Some(decision) = arguments.decision() {
-        let load = if arguments.rollback {
-            project::load_to_roll_back
-        } else {
-            project::load_or_recall
-        };
-        let project = load(settings, output)?;
-        let waiting = &arguments.waiting;
-        return in_service::decide(project, decision, &arguments.services, waiting, settings, output).await;
+        return in_service::decide(decision, &arguments.services, &arguments.waiting, settings, output).await;
     }
     let loaded = project::load_to_deploy_with(&arguments.services, settings, output);
     let has_pool = loaded.as_ref().is_ok_and(|project| !project.hosts.is_empty());
@@ -132,9 +125,7 @@ async fn apply(
     }
     let progress = settings.timed_progress(arguments.timings, output);
     let operator = arguments.waiting.operator(settings, progress.events());
-    let outcome = hoist_deploy::commands::up::up(project.clone(), &operator, &options).await;
-    progress.finish();
-    Ok(outcome?)
+    Ok(hoist_deploy::commands::up::up(project, &operator, &options).await?)
 }
 
 impl UpArguments {

@@ -13,7 +13,7 @@ use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
 use crate::ui::rolling as shown;
-use hoist_deploy::commands::rolling_upgrade::{BATCH, RollingUpgrade};
+use hoist_deploy::commands::rolling_upgrade::{self, BATCH, RollingUpgrade};
 use hoist_plan::operations::rolling::UpgradeRequest;
 
 /// Replace one service with another in healthy batches.
@@ -83,7 +83,7 @@ pub async fn upgrade(arguments: UpgradeArguments, settings: &Settings, output: &
     };
     if arguments.dry_run {
         let operator = settings.read_only_operator(output);
-        let planned = hoist_deploy::commands::rolling_upgrade::planned(&project, &operator, &request).await?;
+        let planned = rolling_upgrade::planned(&project, &operator, &request).await?;
         let (begun, upgrade) = (&planned.sequence, &request.upgrade);
         let steps = begun.steps(upgrade.batch);
         // Scripts read the table.
@@ -96,11 +96,7 @@ pub async fn upgrade(arguments: UpgradeArguments, settings: &Settings, output: &
         output.data(&(arguments.format).choose(shown::steps(upgrade, &steps), shown::steps_json(&steps))?);
         return Ok(());
     }
-    let progress = settings.progress(output);
-    let operator = arguments
-        .lock
-        .apply(settings.operator(progress.events(), Some(arguments.timeout.as_secs().max(1))));
-    let outcome = hoist_deploy::commands::rolling_upgrade::rolling_upgrade(project, &operator, &request).await;
-    progress.finish();
-    Ok(outcome?)
+    let timeout = Some(arguments.timeout.as_secs().max(1));
+    let command = async |operator: &_| rolling_upgrade::rolling_upgrade(project, operator, &request).await;
+    Ok(arguments.lock.with_progress(settings, output, timeout, command).await?)
 }

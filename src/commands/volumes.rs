@@ -3,13 +3,14 @@
 use clap::{Args, Subcommand};
 
 use crate::cli::error::CliError;
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::options::scope::ScopeOptions;
 use crate::cli::options::waiting::WaitFlags;
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
 use crate::ui::{lists, tables, volume_move as shown};
+use hoist_deploy::commands::move_volume;
 use hoist_deploy::commands::selection::unless_failed;
 
 /// List named volumes and their hosts, or move a volume.
@@ -21,9 +22,8 @@ pub struct VolumesArguments {
     /// Print only names
     #[arg(short, long)]
     quiet: bool,
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
     #[command(subcommand)]
     command: Option<VolumesCommand>,
 }
@@ -37,9 +37,8 @@ enum VolumesCommand {
 
 #[derive(Debug, Args)]
 struct VolumesLsArguments {
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
 }
 
 /// Move a volume to another host together with its services.
@@ -81,12 +80,9 @@ pub async fn volumes(arguments: VolumesArguments, settings: &Settings, output: &
             let (project, _) = project::load_running(&[], settings, output)?;
             let operator = settings.read_only_operator(output);
             let volumes = hoist_deploy::commands::read_state::volumes(&project, &operator).await?;
-            output.data(
-                &arguments
-                    .format
-                    .choose(tables::volumes(&volumes), tables::volumes_json(&volumes))?,
-            );
-            Ok(())
+            arguments
+                .format
+                .print(tables::volumes(&volumes), tables::volumes_json(&volumes), output)
         }
         Some(VolumesCommand::Move(arguments)) => move_volume(arguments, settings, output).await,
     }
@@ -96,15 +92,10 @@ async fn move_volume(arguments: MoveArguments, settings: &Settings, output: &Out
     let project = project::load_to_deploy(settings, output)?;
     let (volume, host) = (&arguments.volume, &arguments.host);
     if arguments.dry_run {
-        let planned =
-            hoist_deploy::commands::move_volume::planned(&project, &settings.read_only_operator(output), volume, host)
-                .await?;
+        let planned = move_volume::planned(&project, &settings.read_only_operator(output), volume, host).await?;
         output.data(&shown::steps(&planned));
         return Ok(());
     }
-    let progress = settings.progress(output);
-    let operator = arguments.waiting.operator(settings, progress.events());
-    let outcome = hoist_deploy::commands::move_volume::move_volume(project, &operator, volume, host).await;
-    progress.finish();
-    Ok(outcome?)
+    let command = async |operator: &_| move_volume::move_volume(project, operator, volume, host).await;
+    Ok(arguments.waiting.with_progress(settings, output, command).await?)
 }

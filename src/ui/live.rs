@@ -30,7 +30,7 @@ pub struct Board {
     closing: Vec<String>,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct BoardRow {
     /// The states by host, if there may be several at the same time; otherwise one entry.
     parts: IndexMap<Option<String>, StatusLine>,
@@ -45,11 +45,7 @@ impl Board {
     pub fn apply(&mut self, event: &Event, now: Duration) -> Option<String> {
         if let Some(line) = words::line(event) {
             let key = (line.section, line.kind, line.name.clone());
-            let row = self.rows.entry(key).or_insert_with(|| BoardRow {
-                parts: IndexMap::new(),
-                before: Duration::ZERO,
-                since: None,
-            });
+            let row = self.rows.entry(key).or_default();
             if row.tone() == Tone::Waiting {
                 row.since = Some(now);
             }
@@ -281,13 +277,8 @@ pub struct Live {
 struct SharedDisplay {
     output: Output,
     began: Instant,
-    state: Mutex<DisplayState>,
-}
-
-#[derive(Default)]
-struct DisplayState {
-    board: Board,
-    ended: bool,
+    /// `None` after the end.
+    board: Mutex<Option<Board>>,
 }
 
 impl Live {
@@ -295,7 +286,7 @@ impl Live {
         let shared = Arc::new(SharedDisplay {
             output: output.clone(),
             began: Instant::now(),
-            state: Mutex::default(),
+            board: Mutex::new(Some(Board::default())),
         });
         let (stop, stopped) = mpsc::channel();
         let drawn = Arc::clone(&shared);
@@ -332,13 +323,9 @@ impl Drop for Live {
 
 impl SharedDisplay {
     fn take(&self, event: &Event) {
-        let status_text = {
-            let mut state = self.lock();
-            if state.ended {
-                words::remark(event)
-            } else {
-                state.board.apply(event, self.began.elapsed())
-            }
+        let status_text = match self.lock().as_mut() {
+            Some(board) => board.apply(event, self.began.elapsed()),
+            None => words::remark(event),
         };
         if let Some(status_text) = status_text {
             self.output.message(&status_text);
@@ -350,17 +337,15 @@ impl SharedDisplay {
         let Some((width, height)) = self.output.size(Stream::Stderr) else {
             return;
         };
-        let lines = self.lock().board.render(width, height, now);
+        let render = |board: &Board| board.render(width, height, now);
+        let lines = self.lock().as_ref().map(render).unwrap_or_default();
         if !lines.is_empty() && now >= DRAW_DELAY {
             self.output.draw(&lines);
         }
     }
 
     fn end(&self) {
-        let mut state = self.lock();
-        state.ended = true;
-        let board = std::mem::take(&mut state.board);
-        drop(state);
+        let board = self.lock().take().unwrap_or_default();
         if std::thread::panicking() {
             // The panic's message is below the region. Do not overwrite it.
             self.output.release();
@@ -369,8 +354,8 @@ impl SharedDisplay {
         self.output.settle(&board.render_final(width, self.began.elapsed()));
     }
 
-    fn lock(&self) -> MutexGuard<'_, DisplayState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Option<Board>> {
+        self.board.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

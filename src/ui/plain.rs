@@ -50,25 +50,17 @@ impl Plain {
         let key = (line.kind, line.name.clone(), line.on.clone());
         let phrase = line.phrase();
         let waits = line.tone == Tone::Waiting;
-        let since = match self.printed.get_mut(&key) {
+        let since = match self.printed.get(&key) {
             Some(printed) if printed.phrase == phrase => return None,
-            Some(printed) => {
-                printed.phrase.clone_from(&phrase);
-                if std::mem::replace(&mut printed.waits, waits) {
-                    printed.since = now;
-                }
-                printed.since
-            }
-            None => {
-                let printed = PrintedState {
-                    phrase: phrase.clone(),
-                    since: now,
-                    waits,
-                };
-                self.printed.insert(key, printed);
-                now
-            }
+            Some(printed) if !printed.waits => printed.since,
+            _ => now,
         };
+        let printed = PrintedState {
+            phrase: phrase.clone(),
+            since,
+            waits,
+        };
+        self.printed.insert(key, printed);
         Some(self.written(line, &phrase, now.saturating_sub(since)))
     }
 

@@ -5,7 +5,8 @@ pub(super) mod differences;
 mod lines;
 pub(crate) mod markdown;
 
-use serde_json::{Map, Value, json};
+use indexmap::IndexSet;
+use serde_json::{Value, json};
 
 use super::{plural, style, text};
 use hoist_compose::Place;
@@ -50,11 +51,8 @@ pub fn summary(plan: &Plan) -> String {
             _ => format!("nothing to do: {} up to date", plural::count(unchanged, "service")),
         };
     }
-    let count = EffectCounts::of(plan);
-    let mut summary = format!(
-        "{} to create, {} to change, {} to remove",
-        count.create, count.change, count.remove
-    );
+    let [create, change, remove] = effect_counts(plan);
+    let mut summary = format!("{create} to create, {change} to change, {remove} to remove");
     if unchanged > 0 {
         summary.push_str(&format!(", {} up to date", plural::count(unchanged, "service")));
     }
@@ -89,12 +87,12 @@ pub fn render_json_with<const N: usize>(plan: &Plan, further: [(&str, Value); N]
             object
         })
         .collect();
-    let count = EffectCounts::of(plan);
+    let [create, change, remove] = effect_counts(plan);
     let mut object = json!({
         "steps": steps,
         "unchanged": plan.unchanged,
         "notes": notes,
-        "summary": {"create": count.create, "change": count.change, "remove": count.remove},
+        "summary": {"create": create, "change": change, "remove": remove},
     });
     addresses::add_json(plan, &mut object);
     for (name, value) in further {
@@ -103,25 +101,11 @@ pub fn render_json_with<const N: usize>(plan: &Plan, further: [(&str, Value); N]
     format!("{object:#}\n")
 }
 
-#[derive(Default)]
-struct EffectCounts {
-    create: usize,
-    change: usize,
-    remove: usize,
-}
-
-impl EffectCounts {
-    fn of(plan: &Plan) -> Self {
-        let mut count = EffectCounts::default();
-        for line in all_lines(plan) {
-            match line.effect {
-                Effect::Create => count.create += 1,
-                Effect::Change => count.change += 1,
-                Effect::Remove => count.remove += 1,
-            }
-        }
-        count
-    }
+/// Returns how many lines of a plan create, change and remove something.
+fn effect_counts(plan: &Plan) -> [usize; 3] {
+    let lines = all_lines(plan);
+    let count = |effect: Effect| lines.iter().filter(|line| line.effect == effect).count();
+    [Effect::Create, Effect::Change, Effect::Remove].map(count)
 }
 
 /// Returns the title of a group. For resources, it lists the kinds in the order of their first
@@ -134,12 +118,7 @@ fn title(group: PlanSection, lines: &[&PlanLine]) -> String {
         PlanSection::Shared => "infrastructure".to_owned(),
         PlanSection::Ingress => "ingress".to_owned(),
         PlanSection::Resources => {
-            let mut kinds: Vec<&str> = Vec::new();
-            for line in lines {
-                if !kinds.contains(&line.kind) {
-                    kinds.push(line.kind);
-                }
-            }
+            let kinds: IndexSet<&str> = lines.iter().map(|line| line.kind).collect();
             let kinds: Vec<String> = kinds.into_iter().map(|kind| plural::of(2, kind)).collect();
             kinds.join(", ")
         }
@@ -193,31 +172,23 @@ fn facts(line: &PlanLine) -> String {
 }
 
 fn step_json(step: &Step, line: &PlanLine, after: &[usize]) -> Value {
-    let mut object = Map::new();
-    let mut put = |key: &str, value: Value| object.insert(key.to_owned(), value);
-    put("action", json!(line.action));
-    put("change", json!(line.effect.word()));
-    put("kind", json!(line.kind));
-    put("name", json!(line.name));
+    let mut object = json!({"action": line.action, "change": line.effect.word(), "kind": line.kind, "name": line.name});
     if let Some(service) = &line.service {
-        put("service", json!(service));
+        object["service"] = json!(service);
     }
     if !line.hosts.is_empty() {
-        put("hosts", json!(line.hosts));
+        object["hosts"] = json!(line.hosts);
     }
     if let Action::CreateService { service } | Action::UpdateService { service, .. } = &step.action {
-        put("image", json!(service.image.as_str()));
-        put("replicas", json!(service.replicas));
+        object["image"] = json!(service.image.as_str());
+        object["replicas"] = json!(service.replicas);
     }
-    put("reason", json!(line.reason.text));
+    object["reason"] = json!(line.reason.text);
     if !line.reason.differences.is_empty() {
-        put(
-            "differences",
-            line.reason.differences.iter().map(differences::json).collect(),
-        );
+        object["differences"] = line.reason.differences.iter().map(differences::json).collect();
     }
-    put("after", json!(after));
-    Value::Object(object)
+    object["after"] = json!(after);
+    object
 }
 
 #[cfg(test)]

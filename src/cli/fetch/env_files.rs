@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
-use super::{decrypt, read_bytes};
+use super::{decrypt, read_bytes, shown_path};
 use crate::cli::error::CliError;
 use crate::cli::settings::Environment;
 use hoist_base::sops;
@@ -102,12 +102,7 @@ impl EnvFiles {
     pub fn in_project(&self, project: &Project, variables: &BTreeMap<String, String>) -> Encrypted {
         let mut found = Encrypted::default();
         if self.environment.is_none() {
-            let shown = |path: &PathBuf| {
-                path.strip_prefix(&project.directory)
-                    .unwrap_or(path)
-                    .display()
-                    .to_string()
-            };
+            let shown = |path: &PathBuf| shown_path(path, &project.directory);
             found.sealed_files.extend(self.seen.borrow().keys().map(shown));
             found
                 .values

@@ -2,11 +2,32 @@
 
 use std::ffi::OsStr;
 
-use clap::ValueEnum;
 use clap::builder::{PossibleValue, PossibleValuesParser, StringValueParser, TypedValueParser, ValueParserFactory};
+use clap::{Args, ValueEnum};
 
 use crate::cli::error::CliError;
+use crate::ui::output::Output;
 use crate::ui::template::RowTemplate;
+
+#[derive(Debug, Args)]
+pub struct FormatOption {
+    /// Output format; can also be a Go template
+    #[arg(long, default_value = "table", value_name = "FORMAT")]
+    format: TableFormat,
+}
+
+impl FormatOption {
+    /// See [`TableFormat::choose`].
+    pub fn choose(&self, table: String, json: String) -> Result<String, CliError> {
+        self.format.choose(table, json)
+    }
+
+    /// Prints a list in this format.
+    pub fn print(&self, table: String, json: String, output: &Output) -> Result<(), CliError> {
+        output.data(&self.choose(table, json)?);
+        Ok(())
+    }
+}
 
 /// Formats of commands that print a table.
 #[derive(Debug, Clone)]

@@ -38,11 +38,3 @@ pub fn includes_orphans(option: Option<bool>, settings: &Settings) -> Result<boo
         Ok,
     )
 }
-
-/// Ends a command with the exit code of a container.
-pub fn exit_with(code: i64) -> Result<(), CliError> {
-    match code {
-        0 => Ok(()),
-        code => Err(CliError::Exit(u8::try_from(code).unwrap_or(u8::MAX))),
-    }
-}

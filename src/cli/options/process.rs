@@ -68,10 +68,7 @@ impl ProcessOptions {
             if hoist_base::sops::format(text.as_bytes()).is_some() {
                 let plain = reader.read(&settings.environment.directory.join(file));
                 reader.check()?;
-                let plain = plain.map_err(|source| CliError::FileUnreadable {
-                    path: file.clone(),
-                    source,
-                })?;
+                let plain = plain.map_err(CliError::unreadable(file))?;
                 text = String::from_utf8_lossy(&plain).into_owned();
             }
             let mut warnings = dotenv::parse_with_warnings(&file.display().to_string(), &text, &lookup, &mut variables)

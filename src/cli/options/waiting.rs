@@ -5,6 +5,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cli::options::lock::LockArguments;
 use crate::cli::settings::Settings;
+use crate::ui::output::Output;
 use hoist_deploy::event::Events;
 use hoist_deploy::operator::Operator;
 
@@ -27,6 +28,18 @@ pub struct WaitFlags {
 }
 
 impl WaitFlags {
+    /// Runs a command with these timeouts, and shows its progress.
+    pub async fn with_progress<T>(
+        &self,
+        settings: &Settings,
+        output: &Output,
+        command: impl AsyncFnOnce(&Operator) -> T,
+    ) -> T {
+        self.lock
+            .with_progress(settings, output, self.wait_timeout, command)
+            .await
+    }
+
     /// Returns the operator with these timeouts.
     pub fn operator(&self, settings: &Settings, events: Events) -> Operator {
         self.lock.apply(settings.operator(events, self.wait_timeout))

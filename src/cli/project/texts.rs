@@ -7,13 +7,13 @@ use std::sync::{Once, OnceLock};
 
 use crate::cli::discovery::{self, ProjectFiles, is_stdin};
 use crate::cli::error::CliError;
-use crate::cli::fetch::{EnvFiles, read_bytes};
+use crate::cli::fetch::{EnvFiles, read_bytes, shown_path};
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
 use hoist_base::difference::confidential::SecretValues;
-use hoist_compose::load::{FileReader, LoadedModel, load_in, load_model_in};
+use hoist_compose::load::{LoadedModel, load_in, load_model_in};
 use hoist_compose::model::{DockerApi, Encrypted};
-use hoist_compose::{Diagnostic, LoadRequest, Loaded, Project, Stages};
+use hoist_compose::{Diagnostic, Loaded, Project, Stages};
 
 /// The texts of a project's files, with the settings that belong to them.
 pub struct ProjectTexts {
@@ -77,10 +77,10 @@ impl ProjectTexts {
     ///
     /// The loader finds errors; with `--strict`, also its warnings.
     pub fn load(&self, services: &[String], stages: Stages) -> Result<Loaded, CliError> {
-        let loaded = load_in(
-            &self.request(services, stages, &|path| self.reader.read(path)),
-            self.found.overlay.as_ref(),
-        );
+        let read = |path: &Path| self.reader.read(path);
+        let mut request = self.found.request(&self.texts, stages, &read);
+        request.services = services.to_vec();
+        let loaded = load_in(&request, self.found.overlay.as_ref());
         self.reader.check()?;
         let mut loaded = loaded.map_err(|errors| self.explain(errors))?;
         let mut encrypted = self.reader.in_project(&loaded.project, self.variables());
@@ -123,11 +123,9 @@ impl ProjectTexts {
     ///
     /// The loader finds errors.
     pub fn load_model(&self, stages: Stages) -> Result<LoadedModel, CliError> {
-        load_model_in(
-            &self.request(&[], stages, &|path| self.reader.read(path)),
-            self.found.overlay.as_ref(),
-        )
-        .map_err(CliError::Compose)
+        let read = |path: &Path| self.reader.read(path);
+        let request = self.found.request(&self.texts, stages, &read);
+        load_model_in(&request, self.found.overlay.as_ref()).map_err(CliError::Compose)
     }
 
     /// Lists the environments that have a file.
@@ -137,12 +135,7 @@ impl ProjectTexts {
 
     /// Warns of variables whose values are not those that their files seem to give.
     pub(super) fn warn_of_other_values(&self, project: &Project) {
-        let shown = |path: &Path| {
-            path.strip_prefix(&project.directory)
-                .unwrap_or(path)
-                .display()
-                .to_string()
-        };
+        let shown = |path: &Path| shown_path(path, &project.directory);
         let mut overridden = self.reader.overridden(project);
         overridden.extend(self.found.overridden.clone());
         for (name, file) in overridden {
@@ -204,19 +197,6 @@ impl ProjectTexts {
         self.add_hints(&mut errors);
         CliError::Compose(errors)
     }
-
-    fn request<'a>(&self, services: &[String], stages: Stages, read: &'a FileReader<'a>) -> LoadRequest<'a> {
-        LoadRequest {
-            files: self.texts.clone(),
-            directory: self.found.directory.clone(),
-            name: self.found.name.clone(),
-            environment: self.found.variables.clone(),
-            profiles: self.found.profiles.clone(),
-            services: services.to_vec(),
-            stages,
-            read,
-        }
-    }
 }
 
 /// Returns the names that a file may take from `.env`: in an expression, or as a word such as in `environment: [KEY]`.
@@ -245,10 +225,7 @@ pub(super) fn announce(project: &Project, output: &Output) {
 
 /// Reads a file as text. `-` is the standard input.
 pub(crate) fn read(here: &Path, file: &Path) -> Result<(PathBuf, String), CliError> {
-    let fail = |source| CliError::FileUnreadable {
-        path: file.to_owned(),
-        source,
-    };
+    let fail = CliError::unreadable(file);
     let bytes = if is_stdin(file) {
         static INPUT: OnceLock<Vec<u8>> = OnceLock::new();
         let read = INPUT

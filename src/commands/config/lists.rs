@@ -128,37 +128,31 @@ pub fn variables_table(variables: &BTreeMap<String, Variable>) -> String {
 
 /// Renders the variables as JSON.
 pub fn variables_json(variables: &BTreeMap<String, Variable>) -> String {
-    let data: serde_json::Map<String, Value> = variables
-        .iter()
-        .map(|(name, variable)| {
-            let entry = json!({
-                "Name": variable.name,
-                "DefaultValue": variable.default,
-                "PresenceValue": variable.alternate,
-                "Required": variable.required,
-            });
-            (name.clone(), entry)
-        })
-        .collect();
+    let data = variables_data(variables, ["Name", "DefaultValue", "PresenceValue", "Required"]);
     // Like Docker Compose: two line breaks at the end, and an indentation of four spaces.
-    format!("{}\n\n", indented_twice(&format!("{:#}", Value::Object(data))))
+    format!("{}\n\n", indented_twice(&format!("{data:#}")))
 }
 
 /// Renders the variables as YAML. The indentation is four spaces, the default of Go's encoder.
 pub fn variables_yaml(variables: &BTreeMap<String, Variable>) -> String {
-    let data: serde_json::Map<String, Value> = variables
-        .iter()
-        .map(|(name, variable)| {
-            let entry = json!({
-                "name": variable.name,
-                "defaultvalue": variable.default,
-                "presencevalue": variable.alternate,
-                "required": variable.required,
-            });
-            (name.clone(), entry)
+    let data = variables_data(variables, ["name", "defaultvalue", "presencevalue", "required"]);
+    indented_twice(&print::as_yaml(&data))
+}
+
+/// Returns an object for each variable, whose fields have these names.
+fn variables_data(variables: &BTreeMap<String, Variable>, [name, default, alternate, required]: [&str; 4]) -> Value {
+    let entry = |variable: &Variable| {
+        json!({
+            name: variable.name,
+            default: variable.default,
+            alternate: variable.alternate,
+            required: variable.required,
         })
-        .collect();
-    indented_twice(&print::as_yaml(&Value::Object(data)))
+    };
+    variables
+        .iter()
+        .map(|(key, variable)| (key.clone(), entry(variable)))
+        .collect()
 }
 
 /// Doubles the indentation of each line.

@@ -92,10 +92,8 @@ pub async fn up(
         ..HostOptions::default()
     };
     if settings.dry_run {
-        return show(
-            manage_hosts::planned_up(project, &settings.read_only_operator(output), &options).await,
-            output,
-        );
+        let reader = &settings.read_only_operator(output);
+        return show(manage_hosts::planned_up(project, reader, &options).await, output);
     }
     let story = async |operator: &Operator| manage_hosts::up(project, operator, options).await;
     let flags = [
@@ -133,10 +131,8 @@ pub async fn activate(
 ) -> Result<(), CliError> {
     if settings.dry_run {
         let reader = &settings.read_only_operator(output);
-        return show(
-            NodeRequest::Activate(&arguments.names).planned(project, reader).await,
-            output,
-        );
+        let planned = NodeRequest::Activate(&arguments.names).planned(project, reader).await;
+        return show(planned, output);
     }
     let story = async |operator: &Operator| manage_hosts::activate(project, operator, &arguments.names).await;
     let words = command_text::of("hosts activate", &[], &arguments.names);
@@ -164,12 +160,10 @@ pub async fn label(
     }
     if settings.dry_run {
         let reader = &settings.read_only_operator(output);
-        return show(
-            NodeRequest::Label(&arguments.name, &change)
-                .planned(project, reader)
-                .await,
-            output,
-        );
+        let planned = NodeRequest::Label(&arguments.name, &change)
+            .planned(project, reader)
+            .await;
+        return show(planned, output);
     }
     let story = async |operator: &Operator| manage_hosts::label(project, operator, &arguments.name, &change).await;
     let words = command_text::of("hosts label", &[], &named);
@@ -185,10 +179,8 @@ pub async fn rm(
 ) -> Result<(), CliError> {
     if settings.dry_run {
         let reader = &settings.read_only_operator(output);
-        return show(
-            manage_hosts::planned_removal(project, reader, &arguments.names, arguments.force).await,
-            output,
-        );
+        let planned = manage_hosts::planned_removal(project, reader, &arguments.names, arguments.force).await;
+        return show(planned, output);
     }
     let story =
         async |operator: &Operator| manage_hosts::remove(project, operator, &arguments.names, arguments.force).await;
@@ -215,10 +207,8 @@ pub async fn down(
     if settings.dry_run {
         manage_hosts::needs_groups(project)?;
         let reader = &settings.read_only_operator(output);
-        return show(
-            manage_hosts::planned_down(project, reader, arguments.force, None).await,
-            output,
-        );
+        let planned = manage_hosts::planned_down(project, reader, arguments.force, None).await;
+        return show(planned, output);
     }
     let story = async |operator: &Operator| manage_hosts::down(project, operator, arguments.force).await;
     let words = command_text::of("hosts down", &[("--force", arguments.force)], &[]);

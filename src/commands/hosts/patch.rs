@@ -70,23 +70,16 @@ pub async fn patch(
         reboot: arguments.reboot,
     };
     if settings.dry_run {
-        let due = patch_hosts::planned(
-            project,
-            &settings.read_only_operator(output),
-            &arguments.names,
-            &request,
-        )
-        .await?;
+        let reader = settings.read_only_operator(output);
+        let due = patch_hosts::planned(project, &reader, &arguments.names, &request).await?;
         return dry_run::show(
             due.iter().map(|host| format!("~ host {host} is patched in its turn")),
             output,
         );
     }
-    let progress = settings.progress(output);
-    let operator = (arguments.lock).apply(settings.operator(progress.events(), arguments.waiting.wait_timeout));
-    let outcome = patch_hosts::patch(project, &operator, &arguments.names, &request).await;
-    progress.finish();
-    Ok(outcome?)
+    let timeout = arguments.waiting.wait_timeout;
+    let command = async |operator: &_| patch_hosts::patch(project, operator, &arguments.names, &request).await;
+    Ok(arguments.lock.with_progress(settings, output, timeout, command).await?)
 }
 
 /// Parses one to three numbers with dots between them. Accepts `.*` after them, as the file does.

@@ -4,7 +4,7 @@ use clap::Args;
 
 use crate::cli::error::CliError;
 use crate::cli::options::failures::{self, FailureFlags};
-use crate::cli::options::format::TableFormat;
+use crate::cli::options::format::FormatOption;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
 use crate::ui::survival as shown;
@@ -24,9 +24,8 @@ pub(super) struct SurviveArguments {
     at_once: usize,
     #[command(flatten)]
     failures: FailureFlags,
-    /// Output format; can also be a Go template
-    #[arg(long, default_value = "table", value_name = "FORMAT")]
-    format: TableFormat,
+    #[command(flatten)]
+    format: FormatOption,
 }
 
 /// Prints what the running pool loses in each failure.
@@ -39,6 +38,6 @@ pub(super) async fn survive(
     let pool = survive::model(project, &settings.read_only_operator(output), None).await?;
     let survival = arguments.failures.predict(&pool, arguments.at_once)?;
     let json = format!("{}\n", shown::json(&survival));
-    output.data(&arguments.format.choose(shown::render(&survival), json)?);
+    arguments.format.print(shown::render(&survival), json, output)?;
     failures::check(&survival)
 }

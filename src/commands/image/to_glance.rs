@@ -32,11 +32,8 @@ pub async fn to_glance(arguments: ToGlanceArguments, settings: &Settings, output
         output.data(&format!("would store {image} as glance://{name}"));
         return Ok(());
     }
-    let progress = settings.progress(output);
-    let operator = settings.operator(progress.events(), None);
-    let stored = to_glance::store(image, name, project.as_deref(), &operator).await;
-    drop(progress);
-    let stored = stored?;
+    let command = async |operator: &_| to_glance::store(image, name, project.as_deref(), operator).await;
+    let stored = settings.with_progress(output, None, command).await?;
     output.remark(&match stored.is_new {
         true => format!("stored `{image}` as `glance://{name}`"),
         false => format!("`glance://{name}` is `{image}` already"),

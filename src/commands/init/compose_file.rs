@@ -11,11 +11,11 @@ use super::questions::Questions;
 use super::{insertion, service, usage};
 use crate::cli::discovery::{self, ProjectFiles};
 use crate::cli::error::CliError;
-use crate::cli::fetch::{EnvFiles, read_bytes};
+use crate::cli::fetch::{EnvFiles, read_bytes, shown_path};
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
-use hoist_compose::{Diagnostic, LoadRequest, Loaded, Stages};
+use hoist_compose::{Diagnostic, Loaded, Stages};
 
 pub struct ComposeFile {
     /// The path for messages.
@@ -68,7 +68,7 @@ impl ComposeFile {
                 .map(|file| project::read(here, file))
                 .collect::<Result<Vec<_>, _>>()?,
         };
-        let name = path.strip_prefix(here).unwrap_or(&path).display().to_string();
+        let name = shown_path(&path, here);
         Ok(ComposeFile {
             name,
             path,
@@ -85,19 +85,12 @@ impl ComposeFile {
     /// Loads the project with this text for the file. Fails if it is invalid with and without
     /// interpolation.
     pub fn load(&self, text: &str) -> Result<Content, CliError> {
-        let mut request = LoadRequest {
-            files: self.texts.clone(),
-            directory: self.found.directory.clone(),
-            name: self.found.name.clone(),
-            environment: self.found.variables.clone(),
-            profiles: self.found.profiles.clone(),
-            services: Vec::new(),
-            stages: Stages {
-                env_files_required: false,
-                ..Stages::default()
-            },
-            read: &|path| EnvFiles::default().read(path),
+        let stages = Stages {
+            env_files_required: false,
+            ..Stages::default()
         };
+        let read = |path: &Path| EnvFiles::default().read(path);
+        let mut request = self.found.request(&self.texts, stages, &read);
         request.files[0].1 = text.to_owned();
         let loaded = hoist_compose::load(&request);
         let data = match &loaded {
@@ -133,10 +126,7 @@ impl ComposeFile {
         } else {
             (replace(&self.path, self.text(), &text), "Added the hosts to")
         };
-        written.map_err(|source| CliError::FileUnwritable {
-            path: PathBuf::from(&self.name),
-            source,
-        })?;
+        written.map_err(CliError::unwritable(Path::new(&self.name)))?;
         output.remark(&format!("{action} `{}`.", self.name));
         Ok(after)
     }

@@ -10,8 +10,8 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::cli::error::CliError;
+use crate::cli::foreground::exit_with;
 use crate::cli::interrupt;
-use crate::cli::options::lifecycle::exit_with;
 use crate::cli::options::waiting::WaitFlags;
 use crate::cli::settings::Settings;
 use crate::commands::{logs, watch};

@@ -160,7 +160,8 @@ fn handler(width: usize, colour: bool) -> GraphicalReportHandler {
 }
 
 /// One message at one location, in the structure that miette reads.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
 struct MietteReport {
     severity: miette::Severity,
     message: String,
@@ -188,14 +189,6 @@ impl MietteReport {
         }
     }
 }
-
-impl std::fmt::Display for MietteReport {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.message)
-    }
-}
-
-impl std::error::Error for MietteReport {}
 
 impl miette::Diagnostic for MietteReport {
     fn severity(&self) -> Option<miette::Severity> {

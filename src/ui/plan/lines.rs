@@ -178,6 +178,7 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
         hosts: vec![host.to_owned()],
         ..of(PlanSection::Services, effect, action, "container", name)
     };
+    let create_if = |is_new: bool| if is_new { Effect::Create } else { Effect::Change };
     let line = match &step.action {
         Action::CreateHost {
             host: name,
@@ -255,13 +256,10 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
             hosts: vec![volume.host.clone()],
             ..resource(Effect::Create, "create_volume", "volume", &volume.name)
         },
-        Action::CopyFiles { source, hosts, is_new } => {
-            let effect = if *is_new { Effect::Create } else { Effect::Change };
-            PlanLine {
-                hosts: hosts.clone(),
-                ..resource(effect, "copy_files", "path", &project_files::shown(source))
-            }
-        }
+        Action::CopyFiles { source, hosts, is_new } => PlanLine {
+            hosts: hosts.clone(),
+            ..resource(create_if(*is_new), "copy_files", "path", &project_files::shown(source))
+        },
         Action::CreateObject { object } => {
             resource(Effect::Create, "create_object", object_kind(object.kind), &object.name)
         }
@@ -309,18 +307,14 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
         Action::SettleRegistryMirror { upstream, is_new } => PlanLine {
             about: Some(format!("cache of {upstream}")),
             ..resource(
-                if *is_new { Effect::Create } else { Effect::Change },
+                create_if(*is_new),
                 "settle_registry_mirror",
                 "mirror",
                 hoist_plan::registry_mirror::NAME,
             )
         },
         Action::SettleController { controller } => resource(
-            match controller.change {
-                IngressChange::Create => Effect::Create,
-                IngressChange::Change => Effect::Change,
-                IngressChange::Remove => Effect::Remove,
-            },
+            effect_of(controller.change),
             "settle_controller",
             "controller",
             hoist_plan::controller::NAME,
@@ -330,7 +324,7 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
             about: Some(ingress_routes(ingress)),
             ..of(
                 PlanSection::Ingress,
-                ingress_effect(ingress),
+                effect_of(ingress.change),
                 "settle_ingress",
                 "ingress",
                 hoist_plan::ingress::NAME,
@@ -360,8 +354,8 @@ fn object_kind(kind: ObjectKind) -> &'static str {
     }
 }
 
-fn ingress_effect(ingress: &IngressPlan) -> Effect {
-    match ingress.change {
+fn effect_of(change: IngressChange) -> Effect {
+    match change {
         IngressChange::Create => Effect::Create,
         IngressChange::Change => Effect::Change,
         IngressChange::Remove => Effect::Remove,
