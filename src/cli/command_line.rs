@@ -38,8 +38,8 @@ pub fn with_globals_first(root: &Command, words: Vec<OsString>) -> Vec<OsString>
             rest.push(format!("--pull={}", policy.display()).into());
             continue;
         }
-        let own = command.and_then(|command| next_word(command, &text));
-        let (list, next) = match (own, next_word(root, &text)) {
+        let own = command.and_then(|command| next_word(command, root, &text));
+        let (list, next) = match (own, next_word(root, root, &text)) {
             (None, Some(next)) => (&mut globals, next),
             (own, _) => (&mut rest, own.unwrap_or(NextWord::Other)),
         };
@@ -68,7 +68,7 @@ enum NextWord {
 }
 
 /// Returns `None` if `word` is not an option of the command.
-fn next_word(command: &Command, word: &str) -> Option<NextWord> {
+fn next_word(command: &Command, root: &Command, word: &str) -> Option<NextWord> {
     let after = |option: &Arg, has_value: bool| {
         if has_value || !option.get_action().takes_values() || option.is_require_equals_set() {
             NextWord::Other
@@ -87,8 +87,10 @@ fn next_word(command: &Command, word: &str) -> Option<NextWord> {
     }
     let mut letters = word.chars().skip(1);
     while let Some(letter) = letters.next() {
+        // In `down -vy`, the global `-y` must not make `-v` global too.
         let option = command
             .get_arguments()
+            .chain(root.get_arguments().filter(|option| option.is_global_set()))
             .find(|option| option.get_short() == Some(letter))?;
         if option.get_action().takes_values() && !option.is_require_equals_set() {
             return Some(after(option, letters.next().is_some()));
@@ -98,4 +100,26 @@ fn next_word(command: &Command, word: &str) -> Option<NextWord> {
         }
     }
     Some(NextWord::Other)
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::CommandFactory;
+
+    #[test]
+    fn global_letter_joins_those_of_a_command() {
+        let root = crate::cli::Arguments::command();
+        for (line, own) in [
+            ("hoist down -vy", "volumes"),
+            ("hoist down -yv", "volumes"),
+            ("hoist rm -fy", "force"),
+        ] {
+            let words = super::with_globals_first(&root, line.split(' ').map(Into::into).collect());
+            let matches = root.clone().try_get_matches_from(words).unwrap();
+            assert!(
+                matches.get_flag("yes") && matches.subcommand().unwrap().1.get_flag(own),
+                "{line}"
+            );
+        }
+    }
 }
