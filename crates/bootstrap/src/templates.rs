@@ -60,6 +60,8 @@ pub(super) const CLUSTER_STATE: &str = include_str!("../../../provision/cluster-
 pub(super) const CLUSTER_NODES: &str = include_str!("../../../provision/cluster-nodes.sh");
 /// Copies the stored cluster state. Variables: `root`, `restart`.
 pub(super) const KEEP_CLUSTER_STATE: &str = include_str!("../../../provision/keep-cluster-state.sh");
+/// Restarts an engine whose overlay networks have not survived a recovery.
+pub(super) const RESTORE_NETWORKS: &str = include_str!("../../../provision/restore-networks.sh");
 /// Deletes the stored cluster state and restarts the engine. Variable: `root`.
 pub(super) const FORGET_CLUSTER: &str = include_str!("../../../provision/forget-cluster.sh");
 
@@ -183,6 +185,7 @@ mod tests {
             ("cluster-state", CLUSTER_STATE, vec!["root"]),
             ("forget-cluster", FORGET_CLUSTER, vec!["root"]),
             ("keep-cluster-state", KEEP_CLUSTER_STATE, vec!["root", "restart"]),
+            ("restore-networks", RESTORE_NETWORKS, vec!["root"]),
         ] {
             let variables: Vec<_> = variables.into_iter().map(|name| (name, HOSTILE)).collect();
             scripts.push((name.to_string(), with_variables(script, &variables).unwrap()));

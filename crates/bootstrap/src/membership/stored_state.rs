@@ -7,7 +7,7 @@ use super::listen;
 use super::recovery::StoredState;
 use crate::error::during;
 use crate::ssh::session::{ScriptOutput, SshSession};
-use crate::templates::{CLUSTER_STATE, FORGET_CLUSTER, KEEP_CLUSTER_STATE, with_variables};
+use crate::templates::{CLUSTER_STATE, FORGET_CLUSTER, KEEP_CLUSTER_STATE, RESTORE_NETWORKS, with_variables};
 use crate::{BootstrapError, ReadyHost};
 use hoist_engine::error::cause_chain;
 use hoist_engine::observation::{ObservedTask, TaskState};
@@ -78,32 +78,35 @@ pub async fn restore_from(
     let copied = run(host, engine, runtime_directory, step, KEEP_CLUSTER_STATE, &restart).await?;
     let created = engine.force_new_cluster(&address, &listen(&address)).await;
     // The engine continues even if the call timed out.
-    let leads = wait_until(LEADER_LIMIT, Duration::from_millis(500), || async {
-        Ok::<_, std::convert::Infallible>(match engine.nodes().await {
-            Ok(nodes) if nodes.iter().any(|node| node.leader) => Progress::Ready(()),
-            Ok(_) => Progress::Pending("the cluster has no leader".to_owned()),
-            Err(error) => Progress::Pending(cause_chain(&error)),
-        })
-    });
-    match (leads.await, created) {
-        (Ok(()), _) => {
-            // Ignore a timeout: later checks of the services report replicas that are still
-            // missing.
-            let _ = wait_until(REPLICAS_LIMIT, Duration::from_millis(500), || {
-                replicas_restarted(engine)
-            })
-            .await;
-            Ok(copied.stdout.trim().to_owned())
-        }
-        (Err(_), Err(error)) => Err(during(&host.name, "making it the only manager")(error)),
-        (Err(error), Ok(())) => Err(BootstrapError::Cluster {
-            pool: host.pool.clone(),
-            reason: format!(
-                "host `{}` is the only manager, but did not become the leader: {error}",
-                host.name
-            ),
-        }),
+    let no_leader = |error| BootstrapError::Cluster {
+        pool: host.pool.clone(),
+        reason: format!(
+            "host `{}` is the only manager, but did not become the leader: {error}",
+            host.name
+        ),
+    };
+    let leads = || wait_until(LEADER_LIMIT, Duration::from_millis(500), || has_leader(engine));
+    if let Err(error) = leads().await {
+        created.map_err(during(&host.name, "making it the only manager"))?;
+        return Err(no_leader(error));
     }
+    let step = "restoring its overlay networks";
+    run(host, engine, runtime_directory, step, RESTORE_NETWORKS, &[]).await?;
+    leads().await.map_err(no_leader)?;
+    // Ignore a timeout: later checks of the services report replicas that are still missing.
+    let _ = wait_until(REPLICAS_LIMIT, Duration::from_millis(500), || {
+        replicas_restarted(engine)
+    })
+    .await;
+    Ok(copied.stdout.trim().to_owned())
+}
+
+async fn has_leader(engine: &Engine) -> Result<Progress<()>, std::convert::Infallible> {
+    Ok(match engine.nodes().await {
+        Ok(nodes) if nodes.iter().any(|node| node.leader) => Progress::Ready(()),
+        Ok(_) => Progress::Pending("the cluster has no leader".to_owned()),
+        Err(error) => Progress::Pending(cause_chain(&error)),
+    })
 }
 
 /// Returns whether the cluster has noticed that the engine's old replicas ended, and has started
