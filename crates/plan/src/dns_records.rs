@@ -57,7 +57,9 @@ pub fn made(before: &Dns, found: &Situation) -> Vec<ResourceChange> {
     let names = BTreeSet::from_iter(before.names.keys().chain(found.stored.names.keys()));
     let of_name = |name: &String| {
         let now = addresses(&found.stored, name);
-        let has_changed = now != addresses(before, name) && (now.is_some() || !found.wanted.contains(name));
+        let edits = |own: &Dns| own.names.get(name).map_or(0, |own| own.edits);
+        let differs = now != addresses(before, name) || edits(&found.stored) > edits(before);
+        let has_changed = differs && (now.is_some() || !found.wanted.contains(name));
         has_changed.then(|| change(before, name, now.map(listed)))
     };
     names.into_iter().filter_map(of_name).collect()
@@ -114,4 +116,19 @@ fn after(observed: &Observation, plan: &Plan) -> (Vec<Zone>, BTreeSet<String>) {
         }
     }
     (Zone::all(&secrets), names(routes.into_values().flatten()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn restored_record_is_a_change() {
+        let (mut found, name) = (Situation::default(), "shop.test".to_owned());
+        found.stored.names.entry(name.clone()).or_default().addresses = [[10, 0, 0, 1].into()].into();
+        let before = found.stored.clone();
+        assert_eq!(made(&before, &found), []);
+        found.stored.names.entry(name.clone()).or_default().edits += 1;
+        assert_eq!(made(&before, &found)[0].name, name);
+    }
 }

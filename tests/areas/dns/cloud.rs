@@ -43,17 +43,19 @@ fn commands_keep_the_records_in_designate() {
         assert!(all.contains(&record) && all.contains(&format!("*.{record}")), "{all:?}");
     }
     let marks = Vec::from_iter(all.iter().filter_map(|own| Some(own.split_once(" TXT ")?.0)));
-    println!("{all:#?}");
     assert_eq!(marks, [format!("_hoist.{zone}."), format!("_wildcard._hoist.{zone}.")]);
     assert_eq!(all.len(), before.len() + 6, "{all:?}");
     lab.edit(&format!(", old.{zone}"), "");
     lab.succeed(&["up"]);
     lab.succeed(&["plan", "--exit-code"]);
 
+    let sets = lab.cloud.ask(&["recordset", "list", &format!("{zone}.")]);
+    let is_wildcard = |set: &&serde_json::Value| set["name"] == format!("*.{zone}.");
+    let id = sets.as_array().unwrap().iter().find(is_wildcard).unwrap()["id"].as_str();
     lab.cloud
-        .openstack(&["recordset", "delete", &format!("{zone}."), &format!("*.{zone}.")]);
+        .openstack(&["recordset", "delete", &format!("{zone}."), id.unwrap()]);
     lab.says(&["plan"], &["DNS record", &format!("*.{zone}")]);
-    lab.says(&["up"], &[&format!("DNS record `*.{zone}` created")]);
+    lab.says(&["up"], &[&format!("DNS record `*.{zone}`"), "1 change"]);
     assert_eq!(records(&lab, zone), all);
 
     lab.says(&["hosts", "drain", "web-2"], &["has left DNS"]);

@@ -73,7 +73,13 @@ pub async fn settle(
             for (&(name, _), outcome) in names.iter().zip(&outcomes) {
                 match outcome {
                     Ok(_) if !found.wanted.contains(name) => drop(own.names.remove(name)),
-                    Ok(published) => drop(own.names.insert(name.clone(), published.clone())),
+                    Ok(published) => {
+                        let stored = own.names.entry(name.clone()).or_default();
+                        *stored = Published {
+                            edits: stored.edits + published.edits,
+                            ..published.clone()
+                        };
+                    }
                     Err(error) => own.names.entry(name.clone()).or_default().error = Some(format!("{error:.400}")),
                 }
             }
@@ -196,6 +202,7 @@ impl Name<'_> {
                 .then(|| "no host with a known address serves it".to_owned()),
             foreign: foreign.first().copied().cloned(),
             addresses,
+            edits: edits.len() as u64,
         };
         (edits, published)
     }

@@ -91,6 +91,8 @@ pub struct Published {
     pub foreign: Option<Record>,
     /// Why the last check or change has failed.
     pub error: Option<String>,
+    /// Rises with each change in the zone, also with one that only restores a record.
+    pub edits: u64,
 }
 
 impl Zone {
