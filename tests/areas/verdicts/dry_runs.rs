@@ -8,9 +8,9 @@ use crate::shared::alerts::Lab;
 use crate::shared::expect::assert_has;
 
 /// Each command, and a part of its output.
-const LINES: &str = "hosts up --rejoin | nothing
-    hosts drain lab-2 | host lab-2 takes no replicas
-    hosts activate lab-2 | host lab-2 takes replicas
+const LINES: &str = "hosts up --rejoin | lab-2  examined on request
+    hosts drain lab-2 | lab-2  takes no replicas
+    hosts activate lab-2 | lab-2  takes replicas
     hosts label lab-1 rack=7 | rack=
     hosts ssh lab-1 'sudo touch /etc/docker/changed' | host lab-1
     hosts patch --reboot | host lab-2

@@ -154,9 +154,7 @@ impl NodeRequest<'_> {
             }
         };
         let node = nodes_of(session, std::slice::from_ref(&name))?[0];
-        // Values may be secret.
-        let keys = Vec::from_iter(wanted.set.keys().chain(&wanted.remove).cloned());
-        for key in keys.clone() {
+        for key in wanted.set.keys().chain(&wanted.remove).cloned() {
             if let Some(reason) = not_free(&session.project, node, &key) {
                 return Err(DeployError::LabelReserved {
                     host: name,
@@ -170,7 +168,10 @@ impl NodeRequest<'_> {
             remove_labels: wanted.remove.clone(),
             ..NodeChange::default()
         };
-        let why = format!("changes its labels: {}", keys.join(", "));
+        // Values may be secret.
+        let set = wanted.set.keys().map(|key| format!("{key}=…"));
+        let words = Vec::from_iter(set.chain(wanted.remove.iter().map(|key| format!("{key}-"))));
+        let why = format!("changes its labels: {}", words.join(" "));
         Ok(vec![Step::new(Action::LabelHost { host: name, change }, why)])
     }
 }

@@ -68,11 +68,11 @@ pub fn make_ready<'a>(
     })
 }
 
-/// Does the same as [`make_ready`], based on an existing survey. `None` if the project has no pool.
+/// Does the same as [`make_ready()`], based on an existing survey. `None` if the project has no pool.
 ///
 /// # Errors
 ///
-/// The same as [`make_ready`].
+/// The same as [`make_ready()`].
 pub fn make_ready_from<'a>(
     project: &'a Project,
     operator: &'a Operator,
@@ -88,14 +88,16 @@ pub fn make_ready_from<'a>(
     })
 }
 
-pub(crate) async fn change_with_own_lock(
-    project: &Project,
-    operator: &Operator,
-    survey: &PoolSurvey,
-    options: &HostOptions,
-) -> Result<Pool, DeployError> {
-    let work = async |lock: &Lock, operator: &Operator| change(lock, project, operator, survey, options).await;
-    lock::while_holding_pool(operator, work).await
+pub(crate) fn change_with_own_lock<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    survey: &'a PoolSurvey,
+    options: &'a HostOptions,
+) -> BoxFuture<'a, Result<Pool, DeployError>> {
+    Box::pin(async move {
+        let work = async |lock: &Lock, operator: &Operator| change(lock, project, operator, survey, options).await;
+        lock::while_holding_pool(operator, work).await
+    })
 }
 
 /// Takes the pool's lock if the plan has steps.

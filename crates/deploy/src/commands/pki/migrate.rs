@@ -75,9 +75,11 @@ pub fn migrate<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a
                 adopt_ca(project, operator, &survey, &logins)?;
             }
             store.start_migration().map_err(failed)?;
-            add_macs(project, operator, &survey.again(project, operator).await?).await?;
+            // Only now can the engines sign, which the lock needs too.
+            let signing = survey.again(project, operator).await?;
+            add_macs(project, operator, &signing).await?;
             let changes = match has_hosts {
-                true => rotate::update_hosts(project, operator, &survey, logins, lock).await?,
+                true => rotate::update_hosts(project, operator, &signing, logins, lock).await?,
                 false => store
                     .update(|record| record.finish_rotation())
                     .map(|_| 1)
