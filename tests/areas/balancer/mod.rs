@@ -201,7 +201,7 @@ fn reboots_and_replacements_lose_no_request() {
 
 /// Returns its id. The lab keeps it from test to test.
 fn standby_flavor(lab: &Lab) -> Value {
-    let find = || lab.cloud.ask(&["loadbalancer", "flavor", "list"])[0]["id"].take();
+    let find = || lab.cloud.ask(&["loadbalancer", "flavor", "list"])[0]["id"].clone();
     if find().is_null() {
         for kind in [
             r#"flavorprofile create --provider amphora --flavor-data {"loadbalancer_topology":"ACTIVE_STANDBY"}"#,

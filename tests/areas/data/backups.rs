@@ -2,10 +2,10 @@
 
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use age::secrecy::ExposeSecret;
-use hoist_test_support::{LocalHost, Project, docker, isolated, run, send_signal};
+use hoist_test_support::{LocalHost, Project, docker, isolated, run, send_signal, wait_for};
 use serde_json::Value;
 
 use crate::shared::projects::empty_project;
@@ -65,11 +65,16 @@ fn write_files(project: &Project, hosts: &str, version: &str, certificate: &(Str
 #[track_caller]
 fn inside_replica(pool: &Project, service: &str, script: &str) -> String {
     let filter = format!("label=com.docker.compose.service={service}");
-    let found = |host: LocalHost| {
-        let id = host.docker(&["ps", "--quiet", "--filter", &filter]);
-        (!id.is_empty()).then(|| host.docker(&["exec", &id, "sh", "-c", script]))
-    };
-    pool.hosts().into_iter().find_map(found).expect("a replica runs")
+    // A former replica can outlast the command that has replaced it.
+    let ((host, id), _) = wait_for("one replica", Duration::from_secs(60), || {
+        let ids = |host: LocalHost| (host.docker(&["ps", "--quiet", "--filter", &filter]), host);
+        let mut all = Vec::from_iter(pool.hosts().into_iter().map(ids).filter(|(id, _)| !id.is_empty()));
+        match (all.pop(), all.is_empty()) {
+            (Some((id, host)), true) if !id.contains('\n') => Ok((host, id)),
+            _ => Err(format!("`{service}` has none, or several")),
+        }
+    });
+    host.docker(&["exec", &id, "sh", "-c", script])
 }
 
 fn on_all_hosts(pool: &Project, words: &[&str]) -> String {
