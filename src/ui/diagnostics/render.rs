@@ -160,8 +160,7 @@ fn handler(width: usize, colour: bool) -> GraphicalReportHandler {
 }
 
 /// One message at one location, in the structure that miette reads.
-#[derive(Debug, thiserror::Error)]
-#[error("{message}")]
+#[derive(Debug)]
 struct MietteReport {
     severity: miette::Severity,
     message: String,
@@ -189,6 +188,14 @@ impl MietteReport {
         }
     }
 }
+
+impl std::fmt::Display for MietteReport {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for MietteReport {}
 
 impl miette::Diagnostic for MietteReport {
     fn severity(&self) -> Option<miette::Severity> {
