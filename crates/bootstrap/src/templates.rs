@@ -185,7 +185,7 @@ mod tests {
             ("cluster-state", CLUSTER_STATE, vec!["root"]),
             ("forget-cluster", FORGET_CLUSTER, vec!["root"]),
             ("keep-cluster-state", KEEP_CLUSTER_STATE, vec!["root", "restart"]),
-            ("restore-networks", RESTORE_NETWORKS, vec!["root"]),
+            ("restore-networks", RESTORE_NETWORKS, vec![]),
         ] {
             let variables: Vec<_> = variables.into_iter().map(|name| (name, HOSTILE)).collect();
             scripts.push((name.to_string(), with_variables(script, &variables).unwrap()));

@@ -188,6 +188,11 @@ jobs:
     hooks.set_down(true);
     pool.hoist("scale web=3");
     pool.hoist("scale web=2");
+    // That build returns while the third replica still stops.
+    let web = format!("/{}_web.", pool.project.name);
+    until("two replicas", 60, || {
+        pool.replicas().iter().filter(|line| line.starts_with(&web)).count() == 2
+    });
     samples::record(&pool.project, "5babbc29");
     pool.upgrade(|| hooks.set_down(false));
     has_first_certificate(&pool);
