@@ -246,6 +246,7 @@ pub const CASES: &[Case] = &[
     case("services.*.x-ingress.allow", "x-ingress: {port: 80, allow: [192.0.2.0/24]}", "x-ingress: {port: 80, allow: [192.0.2.0/25]}", "x-ingress[0].allow", SERVICES),
     case("services.*.x-ingress.strip_path", "x-ingress: {port: 80, path: /a}", "x-ingress: {port: 80, path: /a, strip_path: true}", "x-ingress[0].strip_path", SERVICES),
     case("services.*.x-ingress.access_log", "x-ingress: {port: 80}", "x-ingress: {port: 80, access_log: true}", "x-ingress[0].access_log", SERVICES),
+    case("services.*.x-ingress.compress", "x-ingress: {port: 80}", "x-ingress: {port: 80, compress: true}", "x-ingress[0].compress", SERVICES),
     case("networks.*.name", "name: one", "name: two", "networks.front.name", BOTH),
     case("networks.*.driver", "driver: macvlan", "driver: ipvlan", "", &[Runtime::OneEngine]),
     case("networks.*.driver_opts.*", "driver_opts: {o: '1'}", "driver_opts: {o: '2'}", "driver_opts.o", BOTH),

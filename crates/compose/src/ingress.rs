@@ -50,6 +50,7 @@ fn ingress_route(node: &Node, base: &Base<'_>, findings: &mut Findings) -> Optio
             "basic_auth",
             "strip_path",
             "access_log",
+            "compress",
         ] {
             if let Some(entry) = node.as_map()?.get(key) {
                 let message = format!("`{key}` requires `protocol: http`");

@@ -44,6 +44,7 @@ fn claims() -> Vec<Claim> {
             allow: vec!["2001:db8::/32".to_owned()],
             strip_path: true,
             access_log: true,
+            compress: true,
             trusted_proxies: vec!["192.0.2.0/24".to_owned()],
             proxy_protocol: true,
             ..RouteOptions::default()

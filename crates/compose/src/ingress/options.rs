@@ -25,6 +25,7 @@ pub(super) fn read(node: &Node, findings: &mut Findings) -> IngressOptions {
         allow: crate::hosts::cidrs(node, "allow", findings).unwrap_or_default(),
         strip_path: is_set("strip_path"),
         access_log: is_set("access_log"),
+        compress: is_set("compress"),
     }
 }
 

@@ -80,6 +80,7 @@ fn options_that_do_not_fit_their_route_are_refused() {
         ("strip_path: true", "requires `path`"),
         ("protocol: grpc, health: /", "requires `protocol: http`"),
         ("protocol: tcp, access_log: true", "requires `protocol: http`"),
+        ("protocol: tcp, compress: true", "requires `protocol: http`"),
         ("allow: []", "has no network"),
         ("allow: [office]", "must be a network"),
         ("basic_auth: users", "the secret `users` is not defined"),

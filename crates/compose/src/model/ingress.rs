@@ -58,6 +58,8 @@ pub struct IngressOptions {
     pub strip_path: bool,
     /// Whether the routers log each request.
     pub access_log: bool,
+    /// Whether the routers compress text.
+    pub compress: bool,
 }
 
 /// `x-pool.address`: the one address of all routes.

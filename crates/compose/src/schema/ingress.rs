@@ -23,6 +23,7 @@ const INGRESS_ROUTE: Object = closed(&[
     key("allow", DISTINCT_TEXTS),
     key("strip_path", BOOLEAN),
     key("access_log", BOOLEAN),
+    key("compress", BOOLEAN),
 ])
 .requires(&["port"]);
 

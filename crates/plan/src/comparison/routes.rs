@@ -28,6 +28,7 @@ const ROUTE: &[FieldRule] = &[
     value("allow", "allow"),
     value("strip_path", "strip_path"),
     value("access_log", "access_log"),
+    value("compress", "compress"),
     value("trusted_proxies", "trusted_proxies"),
     value("proxy_protocol", "proxy_protocol"),
 ];

@@ -36,6 +36,8 @@ pub struct RouteOptions {
     #[serde(skip_serializing_if = "is_default")]
     pub access_log: bool,
     #[serde(skip_serializing_if = "is_default")]
+    pub compress: bool,
+    #[serde(skip_serializing_if = "is_default")]
     pub trusted_proxies: Vec<String>,
     #[serde(skip_serializing_if = "is_default")]
     pub proxy_protocol: bool,
@@ -98,6 +100,7 @@ impl RouteOptions {
             allow: networks(&own.allow),
             strip_path: own.strip_path,
             access_log: own.access_log,
+            compress: own.compress,
             trusted_proxies: networks(&pool.trusted_proxies),
             proxy_protocol: pool.proxy_protocol,
         }

@@ -163,6 +163,7 @@ fn options(claim: &Claim, route: &ClaimedRoute) -> Value {
     context! {
         plain_paths => route.protocol == RouteProtocol::Http && claim.routes.iter().any(guards_a_path),
         access_log => options.access_log,
+        compress => options.compress,
         allow => options.allow.clone(),
         redirect_from => options.redirect_from.clone(),
         name => route.hosts.first().map(String::as_str),

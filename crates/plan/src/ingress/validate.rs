@@ -137,7 +137,7 @@ fn invalid_key(claim: &Claim, index: usize, route: &ClaimedRoute) -> Option<&'st
         ("redirect_from", options.redirect_from.is_empty() || redirects),
         (
             "protocol",
-            http || !(options.grpc || options.access_log || options.hsts.is_some()),
+            http || !(options.grpc || options.access_log || options.compress || options.hsts.is_some()),
         ),
         ("allow", are_networks(&options.allow)),
         ("trusted_proxies", are_networks(&options.trusted_proxies)),

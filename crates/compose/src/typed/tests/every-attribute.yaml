@@ -174,6 +174,7 @@ services:
       allow: [192.0.2.0/24]
       strip_path: true
       access_log: true
+      compress: true
   # Attributes that exclude or replace others.
   older:
     build: {dockerfile_inline: FROM scratch}
