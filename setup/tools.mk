@@ -33,7 +33,7 @@ fuzz: ## fuzz the loader, import and the .env parser, each for SECONDS (make fuz
 	@setup/packages fuzz
 	@setup/fuzz $(SECONDS)
 
-bench: setup ## compare Hoist with Docker's own tools and update their figures (PARTS="images hosts")
+bench: setup ## compare Hoist with other tools and update their figures (PARTS="images hosts")
 	cargo build --locked --release --package hoist
 	@setup/bench $(BUILT)/release/hoist $(PARTS)
 
