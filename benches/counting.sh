@@ -4,11 +4,11 @@
 # The clients and the replica have the other processor.
 # Prints for each round the requests per second of processor time of each.
 set -eu
-export LISTENERS=127.0.0.0/8 IDLE=,
+export LISTENERS=127.0.0.0/8 IDLE=, SOCKETS=/tmp/sockets
 printf '%s\n' 'global' 'nbthread 1' 'frontend replica' 'mode http' 'timeout client 1m' 'bind :8000' 'http-request return status 200' >/replica.cfg
 taskset -c 1 haproxy -D -f /replica.cfg
-sed 's/ accept-proxy//; s/server-template .*/server replica 127.0.0.1:8000/; /default-server/d' <<<"$CONFIGURATION" >/with.cfg
-sed '/txn.asked\|sc0\|stick-table\|^ *stats /d; s/bind :80/bind :81/; s/:8404/:8504/' /with.cfg >/without.cfg
+sed 's/ accept-proxy//; s/server-template .*/server replica 127.0.0.1:8000/; /default-server\|set-dst-port/d' <<<"$CONFIGURATION" >/with.cfg
+sed '/txn.asked\|sc0\|stick-table\|^ *stats /d; s/bind ":80,.*/bind :81/; s/:8404/:8504/' /with.cfg >/without.cfg
 
 # ticks GROUP: prints the processor time of a group of processes, with their ended children.
 ticks() { cat /proc/[0-9]*/stat 2>/dev/null | awk -v own="$1" '$5 == own { sum += $14 + $15 + $16 + $17 } END { print sum }'; }

@@ -3,17 +3,24 @@
 # Swarm replaces an unhealthy router only once it has ended, so such a router does not get the hour that
 # others have for their connections.
 : >/dev/shm/failures
-haproxy -db -f "$2" &
+# The listeners of this host use the sockets to which watch.sh has linked `newest`.
+mkdir "$SOCKETS"
+trap 'rm -r "$SOCKETS"' EXIT
+# With these large buffers, malloc would return memory to Linux after most requests.
+MALLOC_TRIM_THRESHOLD_=33554432 MALLOC_TOP_PAD_=4194304 haproxy -db -f "$2" &
 router=$!
 (
     port=$(sed -n 's/^ *stats socket .*:\([0-9]*\) .*/\1/p' "$2")
     until { exec 3<>"/dev/tcp/127.0.0.1/$port"; } 2>/dev/null; do sleep 0.2; done
     exec mawk -W interactive "$1" "$2" - <&3 >&3
 ) &
-# Ignores sockets that listen (0A), that no process holds (inode 0), or that are on 127.0.0.1.
+# Of HAProxy's sockets, ignores those that listen (0A), are on 127.0.0.1, or ask DNS. A connection over a
+# Unix socket is in the table of the listener, and not in this one.
 has_no_connection() {
-    cat /proc/net/tcp* | mawk '$4 != "0A" && $10 ~ /^[1-9]/ && $2 !~ /^0100007F:/ { found = 1 }
-        END { exit found || !NR }'
+    readlink /proc/"$router"/fd/* | mawk 'FILENAME ~ /unix/ { idle["socket:[" $7 "]"] }
+        FILENAME ~ /udp/ || $4 == "0A" || $2 ~ /^0100007F:/ { idle["socket:[" $10 "]"] }
+        /^socket:/ { all++; found += !($0 in idle) }
+        END { exit found || !all }' /proc/net/tcp* /proc/net/udp* /proc/net/unix -
 }
 # HAProxy can loop at its exit, and use a whole processor (haproxy/haproxy#2537).
 kill_when_idle() {
@@ -25,6 +32,7 @@ kill_when_idle() {
     kill -KILL "$router"
 }
 stop() {
+    rm -f "$SOCKETS"/*
     kill -USR1 "$router"
     kill_when_idle &
     if [ "$(wc -l </dev/shm/failures)" -ge 5 ]; then

@@ -119,7 +119,7 @@ fn ingress_resources(project: &Project) -> Vec<String> {
     let label = "label=dev.hoist.system=ingress";
     let host = &project.hosts()[0];
     let mut found = Vec::new();
-    for kind in ["service", "config", "secret", "network"] {
+    for kind in ["service", "config", "secret", "network", "volume"] {
         let listed = host.docker(&[kind, "ls", "--format", "{{.Name}}", "--filter", label]);
         found.extend(listed.lines().map(|name| format!("{kind} {name}")));
     }

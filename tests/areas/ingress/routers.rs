@@ -9,7 +9,7 @@ use hoist::plan::ingress::{Claim, ClaimedRoute, RouteOptions, RouteProtocol, sys
 use hoist_test_support::{Cleanup, docker, docker_command, inside, try_inside, wait_for};
 
 /// Returns routes of all kinds, with characters that need quoting in the configuration.
-fn claims() -> Vec<Claim> {
+pub(super) fn claims() -> Vec<Claim> {
     let plain = |port: u16, listen: u16| ClaimedRoute {
         port,
         listen,
@@ -71,7 +71,7 @@ fn claims() -> Vec<Claim> {
     ]
 }
 
-fn image() -> String {
+pub(super) fn image() -> String {
     let provision = Path::new(env!("CARGO_MANIFEST_DIR")).join("provision/ingress");
     docker(&["build", "--quiet", provision.to_str().unwrap()])
 }
@@ -95,6 +95,7 @@ fn haproxy_accepts_generated_configurations() {
             "none",
             "--env",
             "LISTENERS=10.64.1.0/24",
+            "--env=SOCKETS=/tmp/sockets",
         ];
         let mut child = docker_command(&[&run[..], &[&image, "bash", "-c", &script]].concat())
             .stdin(Stdio::piped())
@@ -127,11 +128,12 @@ fn start_router(name: &str) {
     let run = include_str!("../../../provision/ingress/run.sh");
     let count = include_str!("../../../provision/ingress/count.awk");
     let options = ["run", "--detach", "--network=none", "--user=65534", "--name", name];
-    docker(&[&options[..], &[&image(), "bash", "-c", start, run, count]].concat());
+    let program = ["--env=SOCKETS=/tmp/sockets", &image(), "bash", "-c", start, run, count];
+    docker(&[&options[..], &program].concat());
     wait_inside(name, "grep -qx mawk /proc/*/comm");
 }
 
-fn wait_inside(container: &str, script: &str) {
+pub(super) fn wait_inside(container: &str, script: &str) {
     wait_for(script, Duration::from_secs(60), || {
         let result = try_inside(container, script);
         (result.code == Some(0)).then_some(()).ok_or(result.output())
@@ -224,6 +226,7 @@ fn router_counts_dropped_requests_and_the_fuller_disk() {
         "--detach",
         "--network=none",
         "--env=LISTENERS=127.0.0.1",
+        "--env=SOCKETS=/tmp/sockets",
         "--name",
         name,
     ];

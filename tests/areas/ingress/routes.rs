@@ -8,7 +8,7 @@ use crate::shared::expect::assert_has;
 use crate::shared::site::Site;
 
 const ROUTES: &str = "[
-  {port: 8001, host: shop.test, tls: auto, redirect_from: www.shop.test, hsts: true},
+  {port: 8001, host: shop.test, tls: auto, redirect_from: www.shop.test, hsts: true, compress: true},
   {port: 8001, host: shop.test, tls: auto, path: /api, strip_path: true, access_log: true},
   {port: 8001, host: shop.test, tls: auto, path: /admin, basic_auth: users},
   {port: 8001, host: shop.test, tls: auto, path: /office, allow: [192.0.2.0/24, 172.16.0.0/12, 192.168.0.0/16]},
@@ -32,6 +32,7 @@ const PARTS: &[Part<Site>] = &[
     ("redirects", redirects),
     ("forwarded", forwarded),
     ("large_headers", large_headers),
+    ("compression", compression),
     ("grpc", grpc),
     ("guards", guards),
     ("paths_and_log", paths_and_log),
@@ -124,6 +125,43 @@ fn large_headers(site: &Site) {
     );
 }
 
+fn compression(site: &Site) {
+    let ask = |url, media: &str, more: &[&str]| {
+        let media = format!("-HAnswer-Content-Type: {media}");
+        let options = ["--compressed", "--max-time", "5", "--no-buffer", &media];
+        get(site, url, &[&options[..], more].concat())
+    };
+    let compressed = ["content-encoding: gzip", "vary: Accept-Encoding", "host: shop.test"];
+    for media in ["text/html; charset=utf-8", "application/json", "application/atom+xml"] {
+        for version in ["--http1.1", "--http2"] {
+            assert_has(&ask("https://shop.test", media, &[version]), &compressed);
+        }
+    }
+    // The parts of a page that never ends arrive nevertheless.
+    assert_has(&ask("https://shop.test/stream", "text/html", &[]), &compressed);
+    for answer in [
+        ask("https://shop.test/stream", "text/event-stream", &[]),
+        ask("https://shop.test", "image/png", &[]),
+        ask("https://shop.test", "text/html", &["-HAccept-Encoding: identity"]),
+        ask(
+            "https://shop.test",
+            "text/html",
+            &["-HAnswer-Cache-Control: no-transform"],
+        ),
+        ask(
+            "https://shop.test",
+            "text/html",
+            &["-HAnswer-Content-Encoding: br", "--raw"],
+        ),
+        ask("http://plain.test", "text/html", &[]),
+    ] {
+        assert!(
+            answer.contains("host: ") && !answer.contains("content-encoding: gzip"),
+            "{answer}"
+        );
+    }
+}
+
 fn grpc(site: &Site) {
     let answer = get(
         site,
@@ -209,7 +247,9 @@ fn proxy_protocol(site: &Site) {
 fn ipv6(site: &Site) {
     let (network, host) = (format!("{}-v6", site.project.name), &site.hosts[0]);
     site.project.cleanup.network(&network);
-    docker(&["network", "create", "--ipv6", "--subnet=fd00:198:18:225::/64", &network]);
+    // The engine could choose an IPv4 subnet that the engine of the host has chosen too.
+    let subnets = ["--subnet=fd00:198:18:225::/64", "--subnet=198.19.225.0/24"];
+    docker(&["network", "create", "--ipv6", subnets[0], subnets[1], &network]);
     docker(&["network", "connect", "--ip6=fd00:198:18:225::2", &network, &host.id]);
     let ask = |url| curl(&site.project, "[fd00:198:18:225::2]", url, &["--include"]).output();
     assert_has(&ask("https://shop.test"), &[" 200", "forwarded: for=\"[::]\";"]);

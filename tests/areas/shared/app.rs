@@ -51,6 +51,7 @@ pub fn start(project: &Project, ca: &Ca) -> String {
 }
 
 /// Returns the request as text, its header `large`, and a trailer as gRPC has it. `/stream` repeats it forever.
+/// A header `answer-NAME` becomes the header `NAME`.
 async fn answer(
     request: Request<Incoming>,
 ) -> Result<Response<impl Body<Data = Bytes, Error = Infallible>>, hyper::http::Error> {
@@ -62,6 +63,7 @@ async fn answer(
     for (name, value) in request.headers() {
         match name.as_str() {
             "large" => response = response.header(name, value),
+            own if own.starts_with("answer-") => response = response.header(&own["answer-".len()..], value),
             _ => text += &format!("{name}: {}\n", value.to_str().unwrap()),
         }
     }

@@ -80,9 +80,9 @@ impl DryRun {
         let titles = before.keys().chain(after.keys());
         let changed =
             titles.filter(|title| before.get(*title) != after.get(*title) && !is_pruned(title) && !is_implied(title));
-        // The step for the ingress removes the network of a project without routes.
+        // The step for the ingress removes the network of a project without routes, and its own volume.
         let is_of_ingress = |title: &&String| {
-            title.starts_with("network hoist-ingress")
+            (title.starts_with("network hoist-ingress") || *title == "volume hoist-ingress")
                 && !after.contains_key(*title)
                 && possible.contains(INGRESS)
                 && !certain.contains(*title)

@@ -282,6 +282,7 @@ async fn remove_all(context: &StepContext, running: &[ObservedService]) -> Resul
     // An interrupted run may have removed their service.
     old_routers::end(&context.engines, manager, &old_routers::list(context).await?).await?;
     networks::remove_all(context).await?;
+    old_routers::remove_sockets(context).await;
     for config in manager.configs(&[&system_label()]).await? {
         remove_resource::remove_when_unused(context, || manager.remove_config(&config.id)).await?;
     }

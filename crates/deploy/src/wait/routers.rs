@@ -16,7 +16,7 @@ use hoist_plan::ingress::NAME;
 const ANSWER_LIMIT: Duration = Duration::from_secs(15);
 /// How long the hosts may take to add replicas to DNS, or to remove stopping ones.
 const DNS_LIMIT: Duration = Duration::from_secs(10);
-/// HAProxy drops an address within this time after DNS has: see `resolvers.cfg.j2`.
+/// HAProxy drops an address within this time after DNS has: see `discovery.cfg.j2`.
 const DROPPED: Duration = Duration::from_secs(1);
 
 /// A running router.

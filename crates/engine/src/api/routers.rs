@@ -23,7 +23,7 @@ pub fn old_beyond(tasks: &[ObservedTask], kept: usize) -> Vec<&ObservedTask> {
         .collect()
 }
 
-/// Reads the output of `provision/ingress/report.sh`. Routers of former versions print nothing.
+/// Reads the output of `provision/ingress/watch.sh`. Routers of former versions print nothing.
 fn parse(output: &str) -> Unserved {
     let entries = output.split_whitespace().filter_map(|entry| entry.split_once('='));
     entries
@@ -102,9 +102,8 @@ impl Engine {
         }
         // That check may be from before the command that has just ended.
         let check = details.config.and_then(|own| own.healthcheck?.test).unwrap_or_default();
-        Ok(Some(parse(
-            &self.output_of(&router.id, check.into_iter().skip(1).collect()).await?,
-        )))
+        let once = check.into_iter().skip(1).chain(["once".to_owned()]);
+        Ok(Some(parse(&self.output_of(&router.id, once.collect()).await?)))
     }
 
     /// Returns the TCP sockets on which a container listens; none if its image lacks `cat`.

@@ -7,10 +7,10 @@ use serde::Deserialize;
 
 use super::services::listing;
 use crate::error::{EngineError, if_exists, unless_missing};
-use crate::models;
 use crate::state::observation::ObservedVolume;
 use crate::transport::connection::Engine;
 use crate::transport::request::RequestTarget;
+use crate::{labels, models};
 
 /// The fields of the volume list that Hoist uses. bollard's model expects a list in `Status`, but
 /// the API returns a map. With that model, one volume of a plugin would make the whole list
@@ -32,8 +32,16 @@ struct VolumeEntry {
     usage_data: Option<serde_json::Value>,
 }
 
+impl ObservedVolume {
+    /// Returns whether this is the volume in which routers have their sockets. It has no data.
+    #[doc(hidden)]
+    pub fn is_of_ingress(&self) -> bool {
+        self.labels.get(labels::SYSTEM).map(String::as_str) == Some(labels::SYSTEM_INGRESS)
+    }
+}
+
 impl Engine {
-    /// Lists volumes that have all these labels, each `key` or `key=value`.
+    /// Lists volumes that have all these labels, each `key` or `key=value`, but not that of the ingress.
     pub async fn volumes(&self, labels: &[&str]) -> Result<Vec<ObservedVolume>, EngineError> {
         let target = listing("/volumes", &[("label", labels)]);
         let listed: VolumeList = self.get_json("list volumes", target).await?;
@@ -42,6 +50,7 @@ impl Engine {
             .unwrap_or_default()
             .into_iter()
             .map(|volume| self.observed_volume(volume))
+            .filter(|volume| !volume.is_of_ingress())
             .collect())
     }
 

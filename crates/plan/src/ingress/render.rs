@@ -14,11 +14,11 @@ use super::claims::{Claim, ClaimedRoute, RouteProtocol};
 use super::{NAME, automatic, redirects};
 use hoist_engine::traffic;
 
-/// The healthcheck script of the ingress containers. Avoid changing its text: Swarm would replace
+/// The end of the healthcheck of the ingress containers. Avoid changing its text: Swarm would replace
 /// the listeners of existing pools, which briefly closes their ports.
 pub(super) const READY: &str = include_str!("../../../../provision/ingress/ready.sh");
 
-const TEMPLATES: [(&str, &str); 6] = [
+const TEMPLATES: [(&str, &str); 7] = [
     (
         "forwarded.cfg",
         include_str!("../../../../provision/ingress/forwarded.cfg.j2"),
@@ -28,8 +28,12 @@ const TEMPLATES: [(&str, &str); 6] = [
         include_str!("../../../../provision/ingress/options.cfg.j2"),
     ),
     (
-        "resolvers.cfg",
-        include_str!("../../../../provision/ingress/resolvers.cfg.j2"),
+        "discovery.cfg",
+        include_str!("../../../../provision/ingress/discovery.cfg.j2"),
+    ),
+    (
+        "first-listener.cfg",
+        include_str!("../../../../provision/ingress/first-listener.cfg.j2"),
     ),
     ("host.cfg", include_str!("../../../../provision/ingress/host.cfg.j2")),
     (
@@ -183,17 +187,30 @@ fn proxies(claims: &[Claim], is_selected: impl Fn(&&ClaimedRoute) -> bool) -> Ve
     ))
 }
 
+/// The forms of a listener. Each serves any route.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ListenerKind {
+    Plain,
+    Https,
+    /// That of the first release, which gives all their digest.
+    First,
+}
+
 /// Renders the configuration of the listener for a port.
 pub(super) fn listener(
     port: u16,
-    https: bool,
+    kind: ListenerKind,
     claims: &[Claim],
     balancer: Option<hoist_compose::model::Cidr>,
 ) -> String {
     let mut balancers = proxies(claims, |route| route.options.proxy_protocol);
     balancers.extend(balancer.map(|subnet| subnet.to_string()));
+    let https = kind == ListenerKind::Https;
     let values = context! { monitor => monitor(&[port]), port, routers => NAME, slots => ROUTERS_OF_A_LISTENER, https, balancers };
-    render("listener.cfg", values)
+    match kind {
+        ListenerKind::First => render("first-listener.cfg", values),
+        _ => render("listener.cfg", values),
+    }
 }
 
 /// Returns whether a service that replaces this one has the same route. One backend then serves the

@@ -11,7 +11,7 @@ use super::clash::clashes;
 use super::error::IngressError;
 use super::networks::network_of;
 use super::old_routers::{self, LEAST_DRAIN};
-use super::render::{self, READY};
+use super::render::{self, ListenerKind, READY};
 use super::{NAME, address, automatic, redirects};
 use crate::engine_types::{nanoseconds, some_if_any};
 use crate::swarm::spec_parts;
@@ -194,9 +194,10 @@ fn definitions(claims: &[Claim], nodes: usize, balancer: Option<Cidr>) -> Option
         config: &config,
         secrets,
         host_name: Some(format!("{NAME}-{NODE}")),
-        variables: Vec::new(),
+        variables: vec![format!("SOCKETS={SOCKETS}/{{{{.Task.ID}}}}")],
         networks: networks.iter().map(String::as_str).collect(),
         monitor: render::monitor(&listens),
+        watches: true,
         publishes: None,
         drain: old_routers::drain(routes()).max(old_routers::LIFETIME),
     };
@@ -206,9 +207,17 @@ fn definitions(claims: &[Claim], nodes: usize, balancer: Option<Cidr>) -> Option
     let mut listeners = BTreeMap::new();
     for port in ports {
         let https = routes().any(|route| route.listen == port && route.is_https());
-        let (mut planned, config) = listener(port, https, claims, nodes, balancer);
-        // Either kind of listener serves any route, so a running one need not close its port.
-        planned.spec.labels = listener(port, false, claims, nodes, balancer).0.spec.labels;
+        let kind = if https {
+            ListenerKind::Https
+        } else {
+            ListenerKind::Plain
+        };
+        let (mut planned, config) = listener(port, kind, claims, nodes, balancer);
+        // A running listener of another kind need not close its port.
+        planned.spec.labels = listener(port, ListenerKind::First, claims, nodes, balancer)
+            .0
+            .spec
+            .labels;
         listeners.insert(port, planned);
         configs.push(config);
     }
@@ -223,26 +232,23 @@ fn definitions(claims: &[Claim], nodes: usize, balancer: Option<Cidr>) -> Option
 
 fn listener(
     port: u16,
-    https: bool,
+    kind: ListenerKind,
     claims: &[Claim],
     nodes: usize,
     balancer: Option<Cidr>,
 ) -> (ServicePlan, SystemConfig) {
     let name = format!("{NAME}-{port}");
-    let config = config(&name, render::listener(port, https, claims, balancer));
+    let config = config(&name, render::listener(port, kind, claims, balancer));
+    let runs = kind != ListenerKind::First;
     let listener = SystemService {
         name,
         config: &config,
         secrets: BTreeMap::new(),
         host_name: None,
-        variables: Vec::from_iter(
-            https
-                .then(|| format!("NODE={NODE}"))
-                .into_iter()
-                .chain(balancer.map(address::variable)),
-        ),
+        variables: Vec::from_iter(balancer.map(address::variable)),
         networks: vec![NAME],
         monitor: render::monitor(&[port]),
+        watches: runs,
         publishes: Some(port),
         drain: LEAST_DRAIN,
     };
@@ -288,9 +294,29 @@ fn config(stem: &str, content: String) -> SystemConfig {
     }
 }
 
+/// The volume through which the listeners of a host reach its router.
+fn sockets() -> models::Mount {
+    let options = [("type", "tmpfs"), ("device", "tmpfs"), ("o", "size=1m,mode=0777")];
+    models::Mount {
+        typ: Some(models::MountType::VOLUME),
+        source: Some(NAME.to_owned()),
+        target: Some(SOCKETS.to_owned()),
+        volume_options: Some(models::MountVolumeOptions {
+            labels: Some(system_labels()),
+            driver_config: Some(models::MountVolumeOptionsDriverConfig {
+                name: Some("local".to_owned()),
+                options: Some(options.map(|(name, value)| (name.to_owned(), value.to_owned())).into()),
+            }),
+            ..Default::default()
+        }),
+        ..Default::default()
+    }
+}
+
+const SOCKETS: &str = "/run/routers";
 const RUN: &str = include_str!("../../../../provision/ingress/run.sh");
 const COUNT: &str = include_str!("../../../../provision/ingress/count.awk");
-const REPORT: &str = include_str!("../../../../provision/ingress/report.sh");
+const WATCH: &str = include_str!("../../../../provision/ingress/watch.sh");
 
 /// One system service, which runs on every host.
 struct SystemService<'a> {
@@ -303,6 +329,8 @@ struct SystemService<'a> {
     variables: Vec<String>,
     networks: Vec<&'a str>,
     monitor: u16,
+    /// Whether the healthcheck begins with `watch.sh`.
+    watches: bool,
     /// The host port that the service holds. Such a service must stop a replica before the next one
     /// starts.
     publishes: Option<u16>,
@@ -349,7 +377,10 @@ impl SystemService<'_> {
         }];
         let networks = self.networks.iter().copied().map(spec_parts::attachment);
         let seconds = |seconds| Some(nanoseconds(Duration::from_secs(seconds)));
-        let script = [if self.name == NAME { REPORT } else { "" }, READY].concat();
+        // A host with little free processor time answers late. Replacing the container would use even
+        // more processor time.
+        let (watch, limit) = if self.watches { (WATCH, 420) } else { ("", 60) };
+        let script = [watch, READY].concat();
         let probe = ["CMD", "bash", "-c", &script, "ready", &self.monitor.to_string()].map(str::to_owned);
         let program: &[&str] = if self.name == NAME {
             &["bash", "-c", RUN, "router", COUNT]
@@ -371,15 +402,14 @@ impl SystemService<'_> {
                 health_check: Some(models::HealthConfig {
                     test: Some(probe.to_vec()),
                     interval: seconds(3),
-                    // A host with little free processor time answers late. Replacing the container
-                    // would use even more processor time.
-                    timeout: seconds(60),
+                    timeout: seconds(limit),
                     retries: Some(5),
                     start_period: seconds(30),
                     start_interval: None,
                 }),
                 hostname: self.host_name.clone(),
                 env: some_if_any(self.variables.clone()),
+                mounts: self.watches.then(|| vec![sockets()]),
                 configs: Some(configs),
                 secrets: some_if_any(secrets.collect()),
                 ..unprivileged()

@@ -100,9 +100,9 @@ fn route_without_conditions_receives_all_requests() {
     insta::assert_snapshot!(section(&claims, "frontend listen:80"), @r#"
     frontend listen:80
         mode http
-        bind :80 accept-proxy
-        # A replica could otherwise connect to other projects, with any client address.
-        tcp-request connection reject unless { src "$LISTENERS" }
+        bind ":80,unix@${SOCKETS}/80" accept-proxy
+        # A replica could otherwise connect to other projects, with any client address. A Unix socket has none.
+        tcp-request connection reject if { src -m found } !{ src "$LISTENERS" }
         # Docker passes IPv6 clients on from the gateway of the listener's bridge. That private address
         # must open no route, so such a client counts as unknown.
         tcp-request session set-var(sess.peer) src
@@ -181,7 +181,9 @@ fn route_without_conditions_receives_all_requests() {
         mode http
         balance leastconn
         retry-on conn-failure empty-response
-        server-template replica 1-128 tasks.shop_web:8000
+        # Unless ports are offsets, HAProxy 2.6 reuses the connections of a slot whose address has changed.
+        http-request set-dst-port int(0)
+        server-template replica 1-128 tasks.shop_web:+8000 port 8000
     "#);
 }
 
@@ -225,9 +227,9 @@ fn tls_port_loads_the_certificates_of_all_routes() {
     insta::assert_snapshot!(section(&everything(), "frontend listen:443"), @r#"
     frontend listen:443
         mode http
-        bind :443 accept-proxy ssl ssl-min-ver TLSv1.2 alpn h2,http/1.1 crt /run/secrets/shop_cart-ingress-0_5f4e3d2c1b0a crt /run/secrets/shop_web-ingress-0_0a1b2c3d4e5f
-        # A replica could otherwise connect to other projects, with any client address.
-        tcp-request connection reject unless { src "$LISTENERS" }
+        bind ":443,unix@${SOCKETS}/443" accept-proxy ssl ssl-min-ver TLSv1.2 alpn h2,http/1.1 crt /run/secrets/shop_cart-ingress-0_5f4e3d2c1b0a crt /run/secrets/shop_web-ingress-0_0a1b2c3d4e5f
+        # A replica could otherwise connect to other projects, with any client address. A Unix socket has none.
+        tcp-request connection reject if { src -m found } !{ src "$LISTENERS" }
         # Docker passes IPv6 clients on from the gateway of the listener's bridge. That private address
         # must open no route, so such a client counts as unknown.
         tcp-request session set-var(sess.peer) src
@@ -309,12 +311,25 @@ fn tls_port_loads_the_certificates_of_all_routes() {
         http-request redirect code 308 location https://%[var(txn.host)]%[pathq] if { var(txn.scheme) -m str http }
         balance leastconn
         retry-on conn-failure empty-response
+        # Unless ports are offsets, HAProxy 2.6 reuses the connections of a slot whose address has changed.
+        http-request set-dst-port int(0)
+        # A replica that is not well may accept connections, and a new one gets requests before its first check.
+        # So checks begin early, and pause at their end, in two steps that each fit `timeout check`.
+        default-server inter 500ms
         option httpchk
+        http-check send-state
+        http-check connect default
         http-check send meth GET uri /up?full=1 ver HTTP/1.1 hdr Host shop.example.org hdr Connection close
         http-check expect status 200-399
+        http-check connect addr 127.0.0.1 port 8405
+        http-check send uri-lf /rate/%[be_sess_rate]
+        http-check expect status 200
+        http-check connect addr 127.0.0.1 port 8405
+        http-check send uri-lf /rate/%[be_sess_rate]
+        http-check expect status 200
         cookie HOIST_REPLICA insert indirect nocache httponly dynamic
         dynamic-cookie-key shop_web.0
-        server-template replica 1-128 tasks.shop_web:8000
+        server-template replica 1-128 tasks.shop_web:+8000 port 8000
     "#);
 }
 
@@ -323,25 +338,25 @@ fn tcp_route_uses_tcp_mode() {
     insta::assert_snapshot!(section(&everything(), "frontend listen:5432"), @r#"
     frontend listen:5432
         mode tcp
-        bind :5432 accept-proxy
-        # A replica could otherwise connect to other projects, with any client address.
-        tcp-request connection reject unless { src "$LISTENERS" }
+        bind ":5432,unix@${SOCKETS}/5432" accept-proxy
+        # A replica could otherwise connect to other projects, with any client address. A Unix socket has none.
+        tcp-request connection reject if { src -m found } !{ src "$LISTENERS" }
         # Docker passes IPv6 clients on from the gateway of the listener's bridge. That private address
         # must open no route, so such a client counts as unknown.
         tcp-request session set-var(sess.peer) src
         tcp-request session set-var(sess.bridge) dst,ipmask(20),concat
         tcp-request session set-var(sess.peer) ipv6(::) if { src,ipmask(20),strcmp(sess.bridge) eq 0 } { src,ipmask(0.0.15.255) -m ip 0.0.0.1 }
-        default_backend data_db.0
+        # The checks of the listeners end here.
+        use_backend data_db.0 if { src -m found } !{ src "$LISTENERS" }
     "#);
     insta::assert_snapshot!(section(&everything(), "backend data_db.0"), @r#"
     backend data_db.0
         description 670d98df343d
         mode tcp
-        # The statistics would also count the checks of the listeners.
-        tcp-request content track-sc0 be_id,mul(16) table not_found unless { src "$LISTENERS" }
+        tcp-request content track-sc0 be_id,mul(16) table not_found
         balance source
         hash-type consistent
-        server-template replica 1-128 tasks.data_db:5432
+        server-template replica 1-128 tasks.data_db:5432 port 5432
     "#);
 }
 
@@ -364,7 +379,7 @@ fn special_characters_in_paths_are_escaped() {
 
 #[test]
 fn listener_configuration_forwards_to_the_routers() {
-    let listener = render::listener(8404, false, &[], None);
+    let listener = render::listener(8404, render::ListenerKind::Plain, &[], None);
     insta::assert_snapshot!(part(&listener, "frontend monitor"), @r#"
     frontend monitor
         mode http
@@ -380,11 +395,29 @@ fn listener_configuration_forwards_to_the_routers() {
     "#);
     insta::assert_snapshot!(part(&listener, "backend routers"), @r#"
     backend routers
-        # A client keeps its router, so that sticky TCP routes keep their replica.
+        default-server send-proxy-v2 check-send-proxy
+        # The router of this host is the nearest, and stops with the listener. Only then does it tell HTTP/2
+        # clients to reconnect.
+        server own unix@/run/routers/newest/8404 on-error mark-down
+        # The others serve while it is missing. A client keeps one, so that sticky TCP routes keep their replica.
+        option allbackups
         balance source
         hash-type consistent
-        server-template router 1-8 tasks.hoist-ingress:8404 send-proxy-v2 check-send-proxy
+        server-template router 1-8 tasks.hoist-ingress:8404 backup
     "#);
+}
+
+/// Another digest would close the ports of existing pools.
+#[test]
+fn listeners_keep_the_digests_of_the_first_release() {
+    let system = system(&everything(), 3).unwrap().unwrap();
+    for (port, released) in [
+        (80, "1e2e5e4ea4cc0ad1231f114984507bbe3c367f1199b642c914f85b311d1094be"),
+        (443, "0f357263060a21438b67bbeb22370c5f004a9f60439eea7ae1fb020d428ce674"),
+    ] {
+        let labels = system.listeners[&port].spec.labels.clone().unwrap();
+        assert!(labels.values().any(|own| own == released), "{port}: {labels:?}");
+    }
 }
 
 #[test]
@@ -444,9 +477,11 @@ fn upgrade_routes_requests_to_both_services() {
         mode http
         balance leastconn
         retry-on conn-failure empty-response
-        server-template replica 1-128 tasks.shop_green:9000
+        # Unless ports are offsets, HAProxy 2.6 reuses the connections of a slot whose address has changed.
+        http-request set-dst-port int(0)
+        server-template replica 1-128 tasks.shop_green:+9000 port 9000
         # A service that this one replaces.
-        server-template other1- 1-128 tasks.shop_blue:8000
+        server-template other1- 1-128 tasks.shop_blue:+8000 port 8000
     "#);
     // The routers do not change during the whole upgrade.
     for (old, new) in [(2, 0), (2, 2), (0, 2)] {

@@ -6,7 +6,8 @@ use futures_util::future::join_all;
 
 use crate::error::StepError;
 use crate::step_context::StepContext;
-use hoist_engine::error::cause_chain;
+use crate::steps::remove_resource::remove_when_unused;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::observation::ObservedTask;
 use hoist_engine::routers::{MOST_OLD, old_beyond};
 use hoist_engine::traffic::Figures;
@@ -111,4 +112,18 @@ pub(crate) async fn end(engines: &Engines, manager: &Engine, tasks: &[ObservedTa
         tracing::debug!("a former router was not killed: {}", cause_chain(&error));
     }
     Ok(())
+}
+
+/// Removes the volume of the last routers. It stays, empty, if its host does not answer or a new router has it.
+pub(super) async fn remove_sockets(context: &StepContext) {
+    let remove = async |engine: &Engine| {
+        if engine.volume(NAME).await?.is_some_and(|found| found.is_of_ingress()) {
+            remove_when_unused(context, || engine.remove_volume(NAME, false)).await?;
+        }
+        Ok::<_, StepError>(())
+    };
+    let hosts = context.engines.hosts.values();
+    for outcome in join_all(hosts.map(|engine| tokio::time::timeout(ANSWER_LIMIT, remove(engine)))).await {
+        outcome.logged().and_then(Logged::logged);
+    }
 }

@@ -67,7 +67,7 @@ impl State {
         if let ["bash", "-c", _, "ask", questions @ ..] = &words[..] {
             return Some(self.answer_questions(questions));
         }
-        if let ["bash", "-c", _, "ready", _] = &words[..] {
+        if let ["bash", "-c", _, "ready", _, "once"] = &words[..] {
             return Some(self.unserved(host).into_bytes());
         }
         if let ["getent", _, name] = &words[..] {

@@ -52,7 +52,7 @@ impl State {
         SimulatedResponse::ok(serde_json::json!({"memory_stats": {"usage": bytes.unwrap_or(10_000_000)}}))
     }
 
-    /// Returns the output of `provision/ingress/report.sh`.
+    /// Returns the output of `provision/ingress/watch.sh`.
     pub(super) fn unserved(&self, host: usize) -> String {
         let is_blind = self.blind_router.as_ref().and_then(|own| self.hosts.get_index_of(own)) == Some(host);
         let entries = self.routed_services().into_iter().filter_map(|(name, routes)| {
