@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Comes before ready.sh. Each healthcheck costs the engine about 0.1 s of processor time, so one that has
 # nothing new to say stays for five minutes, and asks again every 3 s. It asks once if it has a second argument,
-# or runs beside another.
+# or runs next to another.
 # In a router, it prints which routes have no replica that passes their check. The engine keeps that output,
 # so that reading it starts no process. It also counts the checks since the last success, for run.sh.
 ask() {

@@ -1,5 +1,5 @@
 //! Checks how a router finds and checks its replicas, and what its own healthcheck says. It runs alone in a
-//! container, beside `replicas.pl`.
+//! container, next to `replicas.pl`.
 
 use std::time::Duration;
 
