@@ -1,4 +1,4 @@
-//! Runs a command as the CI pipeline of `HOIST_CREDENTIALS`.
+//! Runs a command as the CI pipeline or the viewer of `HOIST_CREDENTIALS`.
 //!
 //! `ssh` reads keys only from files, so the command gets a private state directory that ends with it.
 
@@ -19,21 +19,14 @@ pub const VARIABLE: &str = "HOIST_CREDENTIALS";
 
 /// Dropping it deletes the keys.
 pub struct CiSession {
-    name: String,
+    /// The command that has made the value.
+    origin: String,
     _state: TempDir,
 }
 
 impl CiSession {
     /// Unpacks the value of the variable, and makes `settings` use it.
     pub fn start(value: &str, command: &Own, settings: &mut Settings) -> Result<CiSession, CliError> {
-        // Their results would be lost with the state directory.
-        if matches!(command, Own::Ci(_) | Own::Context(_) | Own::Pki(_)) {
-            let command = command.name();
-            return Err(CliError::Usage {
-                message: format!("`{command}` keeps keys on this machine, so it does not run with `{VARIABLE}`"),
-                hint: Some("run it on the machine of an operator, without the variable".to_owned()),
-            });
-        }
         // `promote` may need two pools.
         let credentials = value
             .split(',')
@@ -41,8 +34,20 @@ impl CiSession {
             .collect::<Result<Vec<_>, _>>()
             .map_err(|reason| CliError::Usage {
                 message: format!("invalid value of `{VARIABLE}`: {reason}"),
-                hint: Some("set it to the whole line that `hoist ci create NAME` prints".to_owned()),
+                hint: Some(
+                    "set it to the whole line that `hoist ci create NAME` or `hoist viewer create NAME` prints"
+                        .to_owned(),
+                ),
             })?;
+        settings.is_viewer = credentials.iter().any(Credentials::is_of_viewer);
+        // Their results would be lost with the state directory.
+        if matches!(command, Own::Ci(_) | Own::Context(_) | Own::Pki(_)) && !settings.is_viewer {
+            let command = command.name();
+            return Err(CliError::Usage {
+                message: format!("`{command}` keeps keys on this machine, so it does not run with `{VARIABLE}`"),
+                hint: Some("run it on the machine of an operator, without the variable".to_owned()),
+            });
+        }
         // That folder is usually in memory.
         let path = settings
             .environment
@@ -51,15 +56,19 @@ impl CiSession {
         let state = unpack(&credentials, &path).map_err(CliError::unwritable(&path))?;
         let (name, pools) = (credentials[0].name.clone(), credentials.into_iter().map(|own| own.pool));
         settings.act_as_pipeline(&name, pools.collect(), state.path());
-        Ok(CiSession { name, _state: state })
+        let origin = format!(
+            "hoist {} create {name}",
+            if settings.is_viewer { "viewer" } else { "ci" }
+        );
+        Ok(CiSession { origin, _state: state })
     }
 
     /// Returns a hint for the errors of logins, host keys, unknown hosts and certificates.
     pub fn hint(&self, error: &CliError) -> Option<String> {
         (matches!(error, CliError::Deploy(_)) && matches!(error.exit_code(), 21..=23 | 27 | 29)).then(|| {
             format!(
-                "if `{VARIABLE}` was revoked or is older than a host, get a new value with `hoist ci create {}`",
-                self.name
+                "if `{VARIABLE}` was revoked or is older than a host, get a new value with `{}`",
+                self.origin
             )
         })
     }

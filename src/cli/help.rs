@@ -36,7 +36,7 @@ const GROUPS: [(&str, &str, &str); 7] = [
     (
         "Protect",
         "backup save ci",
-        "restore notify recover drill pki audit unlock",
+        "viewer restore notify recover drill pki audit unlock",
     ),
     ("Other", "config", "import completion man version help"),
 ];
@@ -67,7 +67,7 @@ const SCOPES: [(&str, &str); 7] = [
 
 /// The commands that change nothing. The help of all others shows `--dry-run`.
 const READING: &str = "wait,status,ps,top,stats,traffic,events,port,images,ls,logs,image ls,hosts ls,hosts survive,\
-    pki status,volumes ls,diff,audit,jobs ls,backup ls,plan,config,completion,version";
+    pki status,volumes ls,diff,audit,jobs ls,backup ls,viewer ls,plan,config,completion,version";
 
 /// The global options that only `--help` shows.
 const RARE: [&str; 6] = [

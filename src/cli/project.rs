@@ -271,7 +271,7 @@ fn load_all(
         ..stages
     };
     // A dry run without a terminal may be that of a pull request, whose files anybody can write.
-    let needs = if settings.dry_run && !output.can_ask() {
+    let needs = if settings.dry_run && (settings.is_viewer || !output.can_ask()) {
         Needs::Nothing
     } else {
         needs

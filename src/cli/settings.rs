@@ -109,6 +109,8 @@ pub struct Settings {
     pub runtime: PathBuf,
     /// The only pools that a CI pipeline has keys for.
     pub(crate) pipeline_pools: Vec<String>,
+    /// `HOIST_CREDENTIALS` only reads.
+    pub(crate) is_viewer: bool,
     /// The user's login name, and the machine's host name.
     user: String,
     machine: String,
@@ -173,6 +175,7 @@ impl Settings {
             runtime: runtime.unwrap_or_else(|| state.join("run")),
             state,
             pipeline_pools: Vec::new(),
+            is_viewer: false,
             user: user(&environment),
             machine: machine(&environment),
             ansi: arguments.ansi.unwrap_or_default(),

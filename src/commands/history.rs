@@ -29,6 +29,12 @@ pub struct HistoryArguments {
     command: Option<HistoryCommand>,
 }
 
+impl HistoryArguments {
+    pub(super) fn is_for_viewers(&self) -> bool {
+        self.command.is_none()
+    }
+}
+
 #[derive(Debug, Subcommand)]
 enum HistoryCommand {
     Prune(PruneArguments),

@@ -24,6 +24,12 @@ pub struct HostsArguments {
     command: HostsCommand,
 }
 
+impl HostsArguments {
+    pub(super) fn is_for_viewers(&self) -> bool {
+        matches!(self.command, HostsCommand::Ls(_))
+    }
+}
+
 const SSH_EXAMPLES: &str = "\
 Examples:
   hoist hosts ssh lab-1

@@ -64,6 +64,7 @@ pub mod unpause;
 pub mod up;
 pub mod upgrade;
 pub mod version;
+pub mod viewer;
 pub mod volumes;
 pub mod wait;
 pub mod watch;
@@ -74,6 +75,7 @@ use crate::cli::error::CliError;
 use crate::cli::settings::Settings;
 use crate::cli::{completion, plugin};
 use crate::ui::output::Output;
+use hoist_engine::viewers::ONLY_READS;
 
 // Help texts of the commands are the doc comments of their argument types.
 #[derive(Debug, Subcommand)]
@@ -127,6 +129,7 @@ pub enum Command {
     Context(context::ContextArguments),
     Pki(pki::PkiArguments),
     Ci(ci::CiArguments),
+    Viewer(viewer::ViewerArguments),
     Volumes(volumes::VolumesArguments),
     History(history::HistoryArguments),
     Diff(diff::DiffArguments),
@@ -153,6 +156,15 @@ pub enum Command {
 /// Runs a command.
 pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -> Result<(), CliError> {
     tracing::debug!(version = env!("CARGO_PKG_VERSION"), directory = %settings.environment.directory.display(), "started");
+    if settings.is_viewer && !command.is_for_viewers() {
+        return Err(CliError::Usage {
+            message: format!("{ONLY_READS}: `HOIST_CREDENTIALS` is that of a viewer"),
+            hint: Some(
+                "use `status`, `ps`, `logs`, `traffic`, `stats`, `jobs`, `history`, `hosts ls`, `ui` or `plan`"
+                    .to_owned(),
+            ),
+        });
+    }
     match command {
         Command::Init(arguments) => Box::pin(init::init(arguments, settings, output)).await,
         Command::Up(arguments) => up::up(arguments, settings, output).await,
@@ -203,6 +215,7 @@ pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -
         Command::Context(arguments) => context::context(arguments, settings, output).await,
         Command::Pki(arguments) => pki::pki(arguments, settings, output).await,
         Command::Ci(arguments) => Box::pin(ci::ci(arguments, settings, output)).await,
+        Command::Viewer(arguments) => Box::pin(viewer::viewer(arguments, settings, output)).await,
         Command::Volumes(arguments) => volumes::volumes(arguments, settings, output).await,
         Command::History(arguments) => history::history(arguments, settings, output).await,
         Command::Diff(arguments) => diff::diff(arguments, settings, output).await,
@@ -258,6 +271,21 @@ impl Command {
                 | Command::Wait(_)
                 | Command::Watch(_)
         )
+    }
+
+    /// Returns whether the filter of the hosts answers all its calls, or it makes none.
+    fn is_for_viewers(&self) -> bool {
+        match self {
+            Command::Status(_) | Command::Ps(_) | Command::Logs(_) | Command::Traffic(_) | Command::Stats(_) => true,
+            Command::Jobs(_) | Command::Ui(_) | Command::Config(_) | Command::Version(_) | Command::Completion(_) => {
+                true
+            }
+            Command::Man(_) | Command::DockerCliPluginMetadata => true,
+            Command::Plan(own) => own.is_for_viewers(),
+            Command::History(own) => own.is_for_viewers(),
+            Command::Hosts(own) => own.is_for_viewers(),
+            _ => false,
+        }
     }
 
     /// Returns the name of the command for the log.

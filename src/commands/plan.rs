@@ -42,6 +42,12 @@ pub struct PlanArguments {
     exit_code: bool,
 }
 
+impl PlanArguments {
+    pub(super) fn is_for_viewers(&self) -> bool {
+        self.survive.is_none()
+    }
+}
+
 /// The exit code of `--exit-code`.
 pub const DIFFERS: u8 = 58;
 

@@ -28,6 +28,8 @@ mod ready;
 mod ssh;
 mod templates;
 #[doc(hidden)]
+pub mod viewers;
+#[doc(hidden)]
 pub mod vrrp;
 
 use std::collections::BTreeMap;

@@ -174,6 +174,17 @@ mod tests {
                 include_str!("../../../provision/pki/write-trust.sh"),
                 vec!["record", "pool_key", "certificates", "decided"],
             ),
+            (
+                "read-viewers",
+                include_str!("../../../provision/viewers/read.sh"),
+                vec!["file", "programs"],
+            ),
+            (
+                "write-viewers",
+                include_str!("../../../provision/viewers/write.sh"),
+                vec!["user", "home", "file", "roster", "keys", "build"],
+            ),
+            ("remove-viewers", crate::viewers::REMOVE, vec![]),
             ("patch-status", crate::patch::STATUS, vec!["packages"]),
             ("patch-upgrade", crate::patch::UPGRADE, vec![]),
             ("boot", include_str!("../../../provision/patch/boot.sh"), vec![]),

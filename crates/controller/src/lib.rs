@@ -19,6 +19,7 @@ mod routers;
 mod schedule;
 mod self_check;
 mod traffic;
+mod viewer;
 pub mod watch;
 
 use std::path::Path;
@@ -41,12 +42,12 @@ const CALL_LIMIT: Duration = Duration::from_secs(15);
 /// An error that is only logged or shown.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Runs the controller. Returns only if it cannot start, or if it is to write a dump or to forward.
+/// Runs the controller. Returns only if it cannot start, or if it is to write a dump, to forward, or to serve a viewer.
 pub fn main() -> ExitCode {
-    if let [_, command, arguments @ ..] = &Vec::from_iter(std::env::args())[..]
-        && command == forward::COMMAND
-    {
-        return forward::run(arguments);
+    match &Vec::from_iter(std::env::args())[..] {
+        [_, command, arguments @ ..] if command == forward::COMMAND => return forward::run(arguments),
+        [_, command, key] if command == viewer::COMMAND => return viewer::run(key),
+        _ => {}
     }
     tracing_subscriber::fmt()
         .with_ansi(false)

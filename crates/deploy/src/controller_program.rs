@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use sha2::{Digest, Sha256};
 
+use hoist_bootstrap::viewers::{Build, PROGRAMS};
 use hoist_engine::containers::UploadedFile;
 use hoist_engine::observation::ObservedNode;
 use hoist_plan::controller::NAME;
@@ -59,6 +60,31 @@ impl Programs {
             let hint = command::hint(self.own.as_deref(), &platform, &self.added);
             IngressError::ControllerNotBuilt { platform, hint }
         })
+    }
+
+    /// Returns the same build as the filter for viewers, or why there is none.
+    pub(crate) fn filter(&self, machine: &str) -> Result<Build, String> {
+        let program = self.for_machine(machine).map_err(|error| match error {
+            IngressError::ControllerNotBuilt { hint, .. } => format!("viewers need `{NAME}` for {machine}; {hint}"),
+            other => other.to_string(),
+        })?;
+        let pack = || {
+            // Its name is known only once it is packed.
+            let (files, words) = program.in_folder("FOLDER")?;
+            let mut archive = tar::Builder::new(Vec::new());
+            for file in files {
+                let mut header = tar::Header::new_gnu();
+                header.set_size(file.content.len() as u64);
+                header.set_mode(file.mode);
+                archive.append_data(&mut header, file.path.trim_start_matches("FOLDER/"), &file.content[..])?;
+            }
+            let archive = archive.into_inner()?;
+            let digest = format!("{:.12}", digest::hexadecimal(&Sha256::digest(&archive)));
+            let placed = |word: &String| word.replace("FOLDER", &format!("{PROGRAMS}/{digest}"));
+            let words = words.iter().map(placed).collect();
+            io::Result::Ok(Build { digest, archive, words })
+        };
+        pack().map_err(|error| format!("cannot read {}: {error}", program.path.display()))
     }
 
     /// Returns the builds for the hosts' processors. A manager can run at least one of them.

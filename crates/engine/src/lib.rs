@@ -14,6 +14,8 @@ pub mod error;
 mod state;
 pub mod traffic;
 mod transport;
+#[doc(hidden)]
+pub mod viewers;
 pub mod wait;
 
 pub use api::{

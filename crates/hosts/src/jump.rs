@@ -15,6 +15,12 @@ impl Jump {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
+    /// Returns one that never changes.
+    #[doc(hidden)]
+    pub fn to(host: Option<Host>) -> Jump {
+        Jump(Arc::new(Mutex::new(host)))
+    }
+
     pub(crate) fn set(&self, host: Option<Host>) {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = host.filter(|host| host.running);
     }

@@ -66,6 +66,15 @@ impl Providers {
         })
     }
 
+    /// Returns no providers, for a viewer.
+    #[doc(hidden)]
+    pub fn none(pool: &str) -> Providers {
+        Providers {
+            pool: pool.to_owned(),
+            by_kind: Vec::new(),
+        }
+    }
+
     /// Returns the same providers with another one for `ssh` groups, if the file has such groups.
     pub fn with_ssh(&self, ssh: SshProvider) -> Providers {
         let ssh: Arc<dyn Provider> = Arc::new(ssh);

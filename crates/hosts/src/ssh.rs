@@ -95,7 +95,8 @@ pub fn of_node(node: &ObservedNode, project: &Project, unknown: &UnknownHostKeys
 }
 
 /// Returns the jump host that `bastion` names.
-pub(crate) fn bastion(machine: &SshHost, pool: &Pool, unknown: &UnknownHostKeys) -> Host {
+#[doc(hidden)]
+pub fn bastion(machine: &SshHost, pool: &Pool, unknown: &UnknownHostKeys) -> Host {
     host("bastion", "", &pool.name, &BTreeMap::new(), machine, unknown)
 }
 

@@ -62,7 +62,12 @@ pub async fn ui(arguments: UiArguments, settings: &Settings, output: &Output) ->
         first: project.clone(),
     };
     server
-        .run(project, &operator, &commands, arguments.read_only || settings.dry_run)
+        .run(
+            project,
+            &operator,
+            &commands,
+            arguments.read_only || settings.dry_run || settings.is_viewer,
+        )
         .await;
     Ok(())
 }

@@ -201,19 +201,7 @@ impl HostLogin {
             &variables,
         )
         .await?;
-        // They may be readable only by root.
-        let output = run(
-            &self.session,
-            "reading its SSH host keys",
-            "cat /etc/ssh/ssh_host_*_key.pub",
-            &[],
-        )
-        .await?;
-        let keys = output
-            .stdout
-            .lines()
-            .map(|line| Vec::from_iter(line.split_whitespace().take(2)).join(" "));
-        Ok(keys.collect())
+        host_keys(&self.session).await
     }
 
     /// Removes all SSH keys of a pipeline.
@@ -246,7 +234,24 @@ impl HostLogin {
     }
 }
 
-/// Deletes the pool key and the SSH keys of pipelines on a machine that has left its pool.
+/// Returns the public keys of a host's sshd.
+pub(crate) async fn host_keys(session: &SshSession) -> Result<Vec<String>, BootstrapError> {
+    // They may be readable only by root.
+    let output = run(
+        session,
+        "reading its SSH host keys",
+        "cat /etc/ssh/ssh_host_*_key.pub",
+        &[],
+    )
+    .await?;
+    let keys = output
+        .stdout
+        .lines()
+        .map(|line| Vec::from_iter(line.split_whitespace().take(2)).join(" "));
+    Ok(keys.collect())
+}
+
+/// Deletes the pool key and the SSH keys of pipelines and viewers on a machine that has left its pool.
 ///
 /// # Errors
 ///
@@ -256,7 +261,7 @@ pub async fn release(host: &Host, runtime_directory: &Path) -> Result<(), Bootst
     run(
         &session,
         "deleting the pool key",
-        &[RELEASE, REMOVE_KEYS].concat(),
+        &[RELEASE, crate::viewers::REMOVE, REMOVE_KEYS].concat(),
         &[("name", "")],
     )
     .await

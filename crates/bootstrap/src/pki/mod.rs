@@ -17,6 +17,7 @@ pub use ca_key::{CaAccess, Protection};
 pub use certificate_store::{CertificateStore, Trust, pool_key};
 pub use error::TrustError;
 pub use host_certificate::NodeTrust;
+pub(crate) use host_trust::host_keys;
 pub use host_trust::{HostLogin, HostTrust, release};
 pub use record::{Enrolment, TrustRecord};
 pub use x509::{Certificate, DAY, date, now};

@@ -32,10 +32,12 @@ const LONGEST_CONTROL_DIRECTORY: usize = 60;
 
 /// The master process of a connection. Dropping it closes the connection.
 #[derive(Debug)]
-pub(super) struct Master {
+pub(crate) struct Master {
     pub session: Arc<openssh::Session>,
     /// The directory for sockets of this connection. It is removed with the connection.
     pub directory: PathBuf,
+    /// The task behind the socket of a viewer.
+    pub view: tokio::sync::OnceCell<tokio_util::task::AbortOnDropHandle<()>>,
     /// OpenSSH closes an idle connection, unless a client is connected to its master.
     _client: UnixStream,
 }
@@ -101,6 +103,7 @@ impl Master {
         Ok(Master {
             directory: directory.path().to_path_buf(),
             session: Arc::new(openssh::Session::new_native_mux(directory)),
+            view: Default::default(),
             _client: client,
         })
     }

@@ -10,3 +10,4 @@ pub(crate) mod reach;
 pub(crate) mod root_shell;
 pub(crate) mod session;
 pub(crate) mod tunnel;
+mod view;

@@ -109,13 +109,19 @@ pub(crate) fn jump_options(host: &Host, folder: &Path) -> std::io::Result<Vec<Os
         .ok_or_else(|| std::io::Error::other("its bastion does not run"))?;
     let known_hosts = write_known_hosts(folder, &jump)?;
     let options = login_options(&jump, known_hosts.as_deref()).into_iter();
+    // A viewer has no forwarding. The filter of a host leads it to the sshd of another, and nowhere else.
+    let (forward, command) = match jump.login.user.as_deref() == Some(hoist_engine::viewers::USER) {
+        true => ("-T", Some(format!("to {}", host.name))),
+        false => ("-W '[%h]:%p'", None),
+    };
     let words = options
         .map(|word| word.to_string_lossy().into_owned())
-        .chain(["--".to_owned(), jump.login.address]);
+        .chain(["--".to_owned(), jump.login.address])
+        .chain(command);
     let quoted = shlex::try_join(Vec::from_iter(words).iter().map(String::as_str)).map_err(std::io::Error::other)?;
     // Only a connection of its own accepts a new key, because it can show the fingerprint.
     let fixed = "-o BatchMode=yes -o RemoteCommand=none -o StrictHostKeyChecking=yes -o ConnectTimeout=10";
-    let command = format!("ProxyCommand=ssh -W '[%h]:%p' {fixed} {}", quoted.replace('%', "%%"));
+    let command = format!("ProxyCommand=ssh {forward} {fixed} {}", quoted.replace('%', "%%"));
     Ok(vec!["-o".into(), command.into()])
 }
 

@@ -230,6 +230,22 @@ impl SshSession {
         self.run_as_root_to_success(step, &script).await
     }
 
+    /// Runs a short script as root, which reads these bytes.
+    pub(crate) async fn send_as_root(
+        &self,
+        step: &'static str,
+        script: &str,
+        input: &[u8],
+    ) -> Result<(), BootstrapError> {
+        let quoted = shlex::try_quote(script).map_err(|error| self.failed(step, error))?;
+        let command = BECOME_ROOT.replace("-s", &format!("-c {quoted}"));
+        let output = self.run_command(&command, step, input).await?;
+        match output.success() {
+            true => Ok(()),
+            false => Err(output.failure(&self.host, step, output.stderr.trim())),
+        }
+    }
+
     /// Returns the host's name.
     pub(crate) fn host(&self) -> &str {
         &self.host
@@ -240,7 +256,7 @@ impl SshSession {
     }
 
     /// Returns the master process, which a simulated host does not have.
-    pub(super) fn master(&self) -> Result<&Master, openssh::Error> {
+    pub(crate) fn master(&self) -> Result<&Master, openssh::Error> {
         match &self.connection.transport {
             Transport::OpenSsh(master) => Ok(master),
             Transport::InMemory(_) => Err(openssh::Error::Disconnected),
@@ -265,14 +281,30 @@ impl SshSession {
         step: &'static str,
         script: &str,
     ) -> Result<ScriptOutput, BootstrapError> {
-        let lost = |error: &dyn std::error::Error| {
-            self.failed(step, format!("the SSH connection was lost: {}", cause_chain(error)))
-        };
+        if let Transport::InMemory(connection) = &self.connection.transport {
+            let _permit = self.connection.permits.acquire().await;
+            return connection.run(script).await.map_err(|error| self.lost(step, &error));
+        }
+        // The braces make the shell read the whole script before it runs any of it, so a broken
+        // connection runs no partial script. The redirection keeps commands from reading the script
+        // as their input.
+        let whole = format!("{{\n{script}\n}} </dev/null\n");
+        self.run_command(command, step, whole.as_bytes()).await
+    }
+
+    fn lost(&self, step: &'static str, error: &dyn std::error::Error) -> BootstrapError {
+        self.failed(step, format!("the SSH connection was lost: {}", cause_chain(error)))
+    }
+
+    async fn run_command(
+        &self,
+        command: &str,
+        step: &'static str,
+        input: &[u8],
+    ) -> Result<ScriptOutput, BootstrapError> {
+        let lost = |error: &dyn std::error::Error| self.lost(step, error);
         let _permit = self.connection.permits.acquire().await.map_err(|error| lost(&error))?;
-        let master = match &self.connection.transport {
-            Transport::OpenSsh(master) => master,
-            Transport::InMemory(connection) => return connection.run(script).await.map_err(|error| lost(&error)),
-        };
+        let master = self.master().map_err(|error| lost(&error))?;
         let started = Instant::now();
         let mut child = master
             .session
@@ -287,12 +319,8 @@ impl SshSession {
             .stdin()
             .take()
             .ok_or_else(|| lost(&std::io::Error::other("no stdin")))?;
-        // The braces make the shell read the whole script before it runs any of it, so a broken
-        // connection runs no partial script. The redirection keeps commands from reading the script
-        // as their input.
-        let whole = format!("{{\n{script}\n}} </dev/null\n");
         let feed = async move {
-            let fed = stdin.write_all(whole.as_bytes()).await;
+            let fed = stdin.write_all(input).await;
             drop(stdin);
             fed
         };

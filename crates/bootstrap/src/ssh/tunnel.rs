@@ -56,4 +56,14 @@ impl SshSession {
             .map_err(failed)?;
         Ok(Tunnel { socket, session: self })
     }
+
+    /// Does the same for a viewer, whose socket leads to the host's filter.
+    pub(crate) async fn forward_filter(self, viewer: &str) -> Result<Tunnel, BootstrapError> {
+        let master = self.master().map_err(|error| self.failed(FORWARDING, error))?;
+        let socket = master.directory.join(Endpoint::FORWARDED_SOCKET);
+        let start = async || super::view::start(&socket, &master.directory, viewer);
+        let started = master.view.get_or_try_init(start).await;
+        started.map_err(|error| self.failed(FORWARDING, error))?;
+        Ok(Tunnel { socket, session: self })
+    }
 }

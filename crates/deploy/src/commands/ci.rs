@@ -119,18 +119,7 @@ pub async fn revoke(project: &Project, operator: &Operator, name: &str) -> Resul
 
 /// Logs in to the hosts, and checks all that needs no change.
 async fn begin(project: &Project, operator: &Operator, name: &str) -> Result<(PoolSurvey, HostSessions), DeployError> {
-    // The name is part of a line of `authorized_keys`, and of the pattern that finds the line.
-    if !(1..=40).contains(&name.len())
-        || !name
-            .chars()
-            .all(|one| one.is_ascii_alphanumeric() || "-_".contains(one))
-    {
-        return Err(refused(
-            project,
-            format!("`{name}` is no name for a pipeline"),
-            "use up to 40 letters, digits, `-` and `_`",
-        ));
-    }
+    check_name(project, name, "a pipeline")?;
     let (survey, sessions) = log_in(project, operator).await?;
     known(&survey)?;
     survey.check_access(operator)?;
@@ -140,6 +129,22 @@ async fn begin(project: &Project, operator: &Operator, name: &str) -> Result<(Po
         .check_can_sign()
         .map_err(of_pool(&project.pool.name))?;
     Ok((survey, sessions))
+}
+
+pub(super) fn check_name(project: &Project, name: &str, of: &str) -> Result<(), DeployError> {
+    // The name is part of a line of `authorized_keys`, and of the pattern that finds the line.
+    if !(1..=40).contains(&name.len())
+        || !name
+            .chars()
+            .all(|one| one.is_ascii_alphanumeric() || "-_".contains(one))
+    {
+        return Err(refused(
+            project,
+            format!("`{name}` is no name for {of}"),
+            "use up to 40 letters, digits, `-` and `_`",
+        ));
+    }
+    Ok(())
 }
 
 fn enrolled_name(name: &str) -> String {

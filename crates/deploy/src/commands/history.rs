@@ -17,6 +17,7 @@ use hoist_base::difference::confidential::SecretValues;
 use hoist_compose::model::{FileObject, FileSource};
 use hoist_compose::{Project, Service};
 use hoist_engine::error::Logged;
+use hoist_engine::viewers::without_values;
 use hoist_engine::{ImageName, labels, observe};
 use hoist_plan::operations::revision::{
     self, AppliedService, DiffSection, Digests, FailedChange, ObjectNames, Obsolete, Redaction, Revision, Side,
@@ -210,8 +211,11 @@ pub(super) fn differences_to_file(
     operator: &Operator,
     old: &Revision,
 ) -> Result<Vec<DiffSection>, DeployError> {
-    let (configs, secrets) = match contents_now(&withheld::assuming(project, Some(old)), operator) {
-        Ok(names) => names,
+    let is_viewer = pool::viewing::access(project, operator).is_some();
+    let contents = (!is_viewer).then(|| contents_now(&withheld::assuming(project, Some(old)), operator));
+    let (configs, secrets) = match contents.transpose() {
+        Ok(Some(names)) => names,
+        Ok(None) => (old.applied.configs.clone(), old.applied.secrets.clone()),
         Err(error) => {
             operator
                 .events
@@ -222,6 +226,9 @@ pub(super) fn differences_to_file(
     let mut text = project.canonical.loadable_yaml();
     if !project.encrypted.sealed_files.is_empty() {
         text = encrypted::as_in(old, &text).unwrap_or(text);
+    }
+    if is_viewer {
+        text = without_values(&text, &[]).map_err(|reason| DeployError::content("project", &project.name, reason))?;
     }
     let file = Side {
         project: &text,

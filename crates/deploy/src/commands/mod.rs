@@ -52,6 +52,8 @@ pub mod to_glance;
 pub mod traffic;
 pub mod ui;
 pub mod up;
+#[doc(hidden)]
+pub mod viewers;
 pub mod watch;
 
 // Former paths.

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::connect::{Connected, HostChangeContext};
 use super::decommission::{ProviderRemoval, decommission, settle_managers};
-use super::{address, drain_host, firewall, news, serving, update_hosts};
+use super::{address, drain_host, firewall, news, serving, update_hosts, viewers};
 use crate::error::{DeployError, HostFailure, HostFailureCause};
 use crate::event::{Event, HostProgress};
 use crate::hosts::cloud_volumes::evacuation::{self, Evacuation, Stranded};
@@ -87,10 +87,14 @@ pub(crate) async fn plan(
     if plan.is_empty() {
         // Any other step has these changes with it.
         let all = Vec::from_iter(hosts.keep.iter().map(|host| &*host.name));
+        let behind = viewers::behind(nodes).into_iter().filter(|node| node.ready);
+        let without_viewers = Vec::from_iter(behind.map(ObservedNode::host_name).filter(|host| all.contains(host)));
         let (hosts, why) = if options.examine_all || options.rejoin {
             (all, "examined on request")
         } else if pool::address::has_old_labels(project, survey).await? {
             (all, "its label for the pool's address changes")
+        } else if !without_viewers.is_empty() {
+            (without_viewers, "its viewers are out of date")
         } else {
             (
                 evacuation::silent_holders(survey),
@@ -175,7 +179,8 @@ impl HostSteps<'_> {
         if !options.examine_all && !options.rejoin && survey.is_settled(options.replace) {
             let pool = self.pool.insert(unchanged(project, operator, survey, options)?);
             pool.changed = updated.planned;
-            return update_address(held, &work, pool).await;
+            update_address(held, &work, pool).await?;
+            return Box::pin(viewers::update(held, operator, pool, &survey.nodes)).await;
         }
         survey.check_leader(project)?;
         report_differences(survey, operator, options.replace);
@@ -230,6 +235,7 @@ impl HostSteps<'_> {
         // A host counts once.
         pool.changed = pool.changed.max(Box::pin(firewalls).await?);
         update_address(held, &work, &mut pool).await?;
+        Box::pin(viewers::update(held, operator, &mut pool, &survey.nodes)).await?;
         news::of_changed_hosts(project, operator, survey, &pool);
         if pool.failed.is_empty() && surplus.len() == survey.difference.remove.len() {
             machines::remember(project, operator, &pool.hosts);

@@ -22,6 +22,7 @@ pub mod restart_engine;
 pub(crate) mod serving;
 pub mod trust;
 pub mod update_hosts;
+pub(crate) mod viewers;
 
 // Former paths.
 pub use crate::pool::{self, settings};

@@ -27,7 +27,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 const QUERY_LIMIT: Duration = Duration::from_secs(2);
 /// How long read-only commands wait for SSH to further hosts after one host has answered. If that
 /// answer took longer than this, the others get the same time again.
-const SSH_GRACE: Duration = Duration::from_millis(1500);
+pub(super) const SSH_GRACE: Duration = Duration::from_millis(1500);
 
 /// The hosts of a pool, and the answers of their engines.
 pub(super) struct Contact {

@@ -3,7 +3,7 @@
 use futures_util::future::BoxFuture;
 
 use super::engines::{self, Contact};
-use super::{PoolSurvey, machines};
+use super::{PoolSurvey, machines, viewing};
 use crate::error::DeployError;
 use crate::operator::Operator;
 use crate::pool::host_data::DataQuery;
@@ -62,7 +62,10 @@ pub fn survey<'a>(project: &'a Project, operator: &'a Operator) -> BoxFuture<'a,
 
 /// Surveys the pool, also if this machine may not use it: see [`PoolSurvey::access`].
 pub async fn survey_unchecked(project: &Project, operator: &Operator) -> Result<PoolSurvey, DeployError> {
-    survey_with(project, operator, &providers(project, operator)?).await
+    match viewing::access(project, operator) {
+        Some(access) => Box::pin(viewing::survey(project, operator, access)).await,
+        None => survey_with(project, operator, &providers(project, operator)?).await,
+    }
 }
 
 pub(super) async fn survey_with(

@@ -361,7 +361,7 @@ fn pack(files: &[UploadedFile]) -> std::io::Result<Vec<u8>> {
     packer.finish()
 }
 
-fn observed_container(host: &str, summary: models::ContainerSummary) -> ObservedContainer {
+pub(super) fn observed_container(host: &str, summary: models::ContainerSummary) -> ObservedContainer {
     let details = super::listing::ContainerDetails::of(&summary);
     let status = summary.status.unwrap_or_default();
     let networks = summary

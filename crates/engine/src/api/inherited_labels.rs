@@ -8,6 +8,10 @@
 
 use std::collections::{BTreeMap, HashMap};
 
+use serde_json::{Value, json};
+
+use super::containers::observed_container;
+use super::services::listing;
 use crate::error::EngineError;
 use crate::state::labels;
 use crate::state::observation::ObservedContainer;
@@ -34,6 +38,25 @@ impl Engine {
         }
         containers.retain(|found| wanted.iter().all(|condition| holds(&found.labels, condition)));
         Ok(containers)
+    }
+
+    /// Returns the engine's list of containers as it is, but without inherited labels.
+    pub(crate) async fn whole_containers(&self, wanted: (&str, &[&str])) -> Result<Vec<Value>, EngineError> {
+        let (action, target) = (
+            "list containers",
+            listing("/containers/json", &[wanted]).with("all", "1"),
+        );
+        let mut all: Vec<Value> = self.get_json(action, target).await?;
+        let observed = |whole: &Value| {
+            let known = json!({"ImageID": whole["ImageID"], "Labels": whole["Labels"]});
+            observed_container(&self.name, serde_json::from_value(known).unwrap_or_default())
+        };
+        let found = self.without_inherited_labels(all.iter().map(observed).collect(), &[]);
+        let found = found.await?;
+        for (whole, own) in all.iter_mut().zip(found) {
+            whole["Labels"] = json!(own.labels);
+        }
+        Ok(all)
     }
 }
 

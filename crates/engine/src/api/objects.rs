@@ -26,7 +26,7 @@ pub struct VersionedConfig {
     pub labels: BTreeMap<String, String>,
     /// Time of creation or of the last change, by the cluster's clock (RFC 3339).
     pub updated_at: String,
-    version: i64,
+    pub(crate) version: i64,
     pub(super) spec: models::ConfigSpec,
 }
 
@@ -41,6 +41,10 @@ impl VersionedConfig {
             version: i64::try_from(version).unwrap_or(i64::MAX),
             spec,
         }
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        self.spec.name.as_deref().unwrap_or_default()
     }
 
     pub(crate) fn into_object(self) -> ObservedObject {

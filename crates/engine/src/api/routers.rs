@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
+use super::logs::LogLine;
 use crate::error::{EngineError, cause_chain};
 use crate::models;
 use crate::state::acme::ROUTERS;
@@ -21,6 +22,30 @@ pub fn old_beyond(tasks: &[ObservedTask], kept: usize) -> Vec<&ObservedTask> {
     let old = tasks.iter().filter(|task| task.is_stopping());
     old.filter(|task| *counts.entry(&task.node_id).and_modify(|count| *count += 1).or_insert(1) > kept)
         .collect()
+}
+
+/// A line of the access log: see `log-format` in `provision/ingress/router.cfg.j2`.
+pub struct Request<'a> {
+    /// From the client to the milliseconds.
+    pub text: &'a str,
+    /// The name in the cluster.
+    pub service: &'a str,
+    /// `-` if no replica got it.
+    pub address: &'a str,
+}
+
+impl Request<'_> {
+    /// Returns `None` for any other line.
+    pub fn of(line: &LogLine) -> Option<Request<'_>> {
+        line.text.split(' ').next()?.parse::<IpAddr>().ok()?;
+        let (rest, address) = line.text.rsplit_once(' ')?;
+        let (text, backend) = rest.rsplit_once(' ')?;
+        Some(Request {
+            text,
+            service: backend.rsplit_once('.')?.0,
+            address,
+        })
+    }
 }
 
 /// Reads the output of `provision/ingress/watch.sh`. Routers of former versions print nothing.
@@ -97,11 +122,15 @@ impl Engine {
         };
         let details = self.inspect_container(&router.id).await?;
         let last = details.state.and_then(|state| state.health?.log?.pop()?.output);
-        if parse(&last.unwrap_or_default()).is_empty() {
-            return Ok(Some(Unserved::new()));
-        }
-        // That check may be from before the command that has just ended.
-        let check = details.config.and_then(|own| own.healthcheck?.test).unwrap_or_default();
+        let last = parse(&last.unwrap_or_default());
+        // That check may be from before the command that has just ended. A viewer is not told how to repeat it.
+        let Some(check) = details
+            .config
+            .and_then(|own| own.healthcheck?.test)
+            .filter(|_| !last.is_empty())
+        else {
+            return Ok(Some(last));
+        };
         let once = check.into_iter().skip(1).chain(["once".to_owned()]);
         Ok(Some(parse(&self.output_of(&router.id, once.collect()).await?)))
     }

@@ -231,7 +231,7 @@ impl Engine {
     }
 }
 
-pub(super) fn listing(path: &str, pairs: &[(&str, &[&str])]) -> RequestTarget {
+pub(crate) fn listing(path: &str, pairs: &[(&str, &[&str])]) -> RequestTarget {
     RequestTarget::new(path).with("filters", &serde_json::json!(filters(pairs)).to_string())
 }
 

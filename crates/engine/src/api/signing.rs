@@ -81,6 +81,21 @@ impl Signer {
         messages.into_keys().collect()
     }
 
+    /// Returns the labels of a service's definition that need no MAC or have a valid one.
+    pub(crate) fn verified_labels(&self, whole: &serde_json::Value) -> serde_json::Value {
+        let named = json!({"Name": whole["Name"], "Labels": whole["Labels"]});
+        let spec: ServiceSpec = serde_json::from_value(named).unwrap_or_default();
+        let forged = self.forged_labels(&spec);
+        let all = spec.labels.into_iter().flatten();
+        all.filter(|(key, _)| !forged.contains(key)).collect()
+    }
+
+    /// Returns a digest that nobody without the key can compute. It is no MAC of any object.
+    pub(crate) fn disguise(&self, text: &str) -> String {
+        let digest = |key| hex::encode(hmac::sign(key, json!(["viewer", text]).to_string().as_bytes()));
+        self.key.as_ref().map(digest).unwrap_or_default()
+    }
+
     fn report(&self, object: &str) {
         let mut reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
         if reported.insert(object.to_owned()) {

@@ -116,7 +116,7 @@ pub struct Store {
     attempts: BTreeMap<String, (Attempts, VersionedConfig)>,
 }
 
-pub(super) fn digest(text: &str) -> String {
+pub(crate) fn digest(text: &str) -> String {
     hex::encode(&Sha256::digest(text)[..10])
 }
 

@@ -149,6 +149,16 @@ pub const PACE_OF_RELEASE: &str = "dev.hoist.pace-of-release";
 /// On a router: a digest of the routes of each project that it serves, separated by commas.
 #[doc(hidden)]
 pub const SERVED_ROUTES: &str = "dev.hoist.served-routes";
+/// On a router: `KEY/PROJECT/SERVICE` for each route, separated by spaces. A worker cannot ask the cluster whose
+/// counts and requests a [viewer](crate::viewers) may see.
+#[doc(hidden)]
+pub const ROUTE_OWNERS: &str = "dev.hoist.route-owners";
+/// On a config: a [viewer](crate::viewers::Viewer) in format 1, as JSON.
+#[doc(hidden)]
+pub const VIEWER: &str = "dev.hoist.viewer-1";
+/// On a node, if the pool has viewers: what its host knows of them.
+#[doc(hidden)]
+pub const ROSTER: &str = "dev.hoist.roster";
 /// On the Swarm service of a trial replica or a hook: the service whose new version it runs.
 pub const TRIAL: &str = "dev.hoist.trial";
 /// On every resource that Hoist itself runs on a pool for all projects.

@@ -60,7 +60,7 @@ impl Page {
         }
     }
 
-    fn decode(text: &str) -> Option<Page> {
+    pub(crate) fn decode(text: &str) -> Option<Page> {
         let mut json = Vec::new();
         ZlibDecoder::new(&STANDARD.decode(text).ok()?[..])
             .take(1 << 20)
@@ -70,7 +70,7 @@ impl Page {
     }
 
     /// Widens the steps until the page fits. After that, the routes with the fewest requests go.
-    fn encode(&mut self) -> std::io::Result<String> {
+    pub(crate) fn encode(&mut self) -> std::io::Result<String> {
         let mut steps = [300, 900, HOUR].into_iter();
         loop {
             let History { routes, hosts, .. } = &self.history;

@@ -151,10 +151,26 @@ fn behind(balancer: Option<Cidr>, claims: &[Claim], nodes: usize) -> Result<Opti
         let container = spec_parts::container_mut(&mut system.routers.spec);
         container.labels.get_or_insert_default().extend([
             (labels::SERVED_ROUTES.to_owned(), digests.join(",")),
+            (labels::ROUTE_OWNERS.to_owned(), owners(claims)),
             (labels::TRAFFIC.to_owned(), "true".to_owned()),
         ]);
         system
     }))
+}
+
+/// Returns the value of [`labels::ROUTE_OWNERS`].
+fn owners(claims: &[Claim]) -> String {
+    let entries = claims.iter().flat_map(
+        |Claim {
+             project, name, routes, ..
+         }| {
+            let key = |route| hoist_engine::traffic::Route::new(project, "", &serde_json::json!(route)).key;
+            routes
+                .iter()
+                .map(move |route| format!("{}/{project}/{name}", key(route)))
+        },
+    );
+    Vec::from_iter(BTreeSet::from_iter(entries)).join(" ")
 }
 
 /// Returns the digest of the routers that a project would have alone. `None` if it has no routes.

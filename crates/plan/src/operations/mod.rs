@@ -1,5 +1,7 @@
 //! Plans the changes of each operation, such as `up`, `down` or a rolling upgrade.
 
+#[doc(hidden)]
+pub mod as_viewer;
 pub mod cloud_volumes;
 pub mod down;
 pub mod draining;

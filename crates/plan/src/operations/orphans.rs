@@ -125,7 +125,10 @@ impl<'a> Orphan<'a> {
 pub(crate) fn remove_or_name(builder: &mut PlanBuilder<'_>) {
     let mut orphans = orphans(builder.project(), builder.observed());
     if !builder.intent().removes_orphans() {
-        name_all(builder, &orphans);
+        let is_wanted = !builder.intent().has(|options| options.ignore_orphans);
+        if let Some(message) = note(builder.project(), builder.observed()).filter(|_| is_wanted) {
+            builder.note(message, None);
+        }
         return;
     }
     for found in &builder.observed().containers {
@@ -199,14 +202,9 @@ fn remove(builder: &mut PlanBuilder<'_>, name: &str, orphan: &Orphan<'_>, after:
     builder.push_removals(name, services.chain(containers), after, "not in the file")
 }
 
-fn name_all(builder: &mut PlanBuilder<'_>, orphans: &Orphans<'_>) {
-    if orphans.is_empty() || builder.intent().has(|options| options.ignore_orphans) {
-        return;
-    }
-    let names: Vec<String> = orphans.keys().map(|name| format!("`{name}`")).collect();
-    let message = format!(
-        "still running and no longer in the file: {} (`--remove-orphans` removes them)",
-        names.join(", ")
-    );
-    builder.note(message, None);
+/// Names the orphans, if there are any.
+pub(super) fn note(project: &Project, observed: &Observation) -> Option<String> {
+    let names = Vec::from_iter(orphans(project, observed).keys().map(|name| format!("`{name}`"))).join(", ");
+    (!names.is_empty())
+        .then(|| format!("still running and no longer in the file: {names} (`--remove-orphans` removes them)"))
 }

@@ -1,5 +1,5 @@
 //! Defines the one secret of a pipeline. Format 1 is `hoist1.` and compressed JSON in Base64 for URLs,
-//! which CI systems can mask in their logs.
+//! which CI systems can mask in their logs. That of a viewer begins with `hoist-viewer1.`, and has other files.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -10,11 +10,14 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use flate2::read::{GzDecoder, GzEncoder};
 use serde::{Deserialize, Serialize};
 
+use crate::pool::viewing;
 use hoist_base::private_file;
 use hoist_bootstrap::CertificateStore;
 use hoist_bootstrap::pipeline::{self, ResolvedLogin};
+use hoist_engine::viewers::Access;
 
 const PREFIX: &str = "hoist1.";
+const OF_VIEWER: &str = "hoist-viewer1.";
 const LARGEST: u64 = 4 << 20;
 /// Local hosts expect the key under this name.
 const SSH_KEY: &str = "id_ed25519";
@@ -62,13 +65,31 @@ impl Credentials {
         })
     }
 
+    pub(crate) fn of_viewer(pool: &str, access: &Access, key: Option<String>) -> Credentials {
+        let files = [(viewing::ACCESS, serde_json::json!(access).to_string())].into_iter();
+        let files = files.chain(key.map(|own| (viewing::KEY, own)));
+        Credentials {
+            name: access.name.clone(),
+            pool: pool.to_owned(),
+            files: files.map(|(name, text)| (name.to_owned(), text)).collect(),
+            logins: Vec::new(),
+        }
+    }
+
+    /// Returns whether it only reads.
+    #[doc(hidden)]
+    pub fn is_of_viewer(&self) -> bool {
+        self.files.contains_key(viewing::ACCESS)
+    }
+
     /// Returns the value of the secret: one word.
     pub fn encode(&self) -> String {
         let (text, mut packed) = (serde_json::json!(self).to_string(), Vec::new());
         GzEncoder::new(text.as_bytes(), flate2::Compression::best())
             .read_to_end(&mut packed)
             .expect("both are in memory");
-        format!("{PREFIX}{}", URL_SAFE_NO_PAD.encode(packed))
+        let prefix = if self.is_of_viewer() { OF_VIEWER } else { PREFIX };
+        format!("{prefix}{}", URL_SAFE_NO_PAD.encode(packed))
     }
 
     /// Reads a value. Ignores the spaces and line breaks that copying adds.
@@ -80,7 +101,8 @@ impl Credentials {
         let value = String::from_iter(value.split_whitespace());
         let packed = value
             .strip_prefix(PREFIX)
-            .ok_or("it is not from `hoist ci create`, or from a newer version of Hoist")?;
+            .or(value.strip_prefix(OF_VIEWER))
+            .ok_or("it is not from `hoist ci create` or `hoist viewer create`, or from a newer version of Hoist")?;
         let read = || {
             let (packed, mut text) = (URL_SAFE_NO_PAD.decode(packed).ok()?, Vec::new());
             GzDecoder::new(packed.as_slice())
@@ -119,6 +141,10 @@ impl Credentials {
             }
             logins.extend(own.logins.iter().map(|login| (login, folder.join(SSH_KEY))));
         }
+        // The hosts of a viewer have their logins with them.
+        if all.iter().any(Credentials::is_of_viewer) {
+            return Ok(());
+        }
         pipeline::activate_all(logins.into_iter(), state)
     }
 }
@@ -141,6 +167,17 @@ mod tests {
             (found.logins[0].port, &*found.logins[0].host_keys[0]),
             (2222, "ssh-ed25519 AAAA")
         );
+    }
+
+    #[test]
+    fn format_1_of_a_viewer_opens() {
+        let found = Credentials::decode(include_str!("viewer-1.txt")).unwrap();
+        let access: Access = serde_json::from_str(&found.files[viewing::ACCESS]).unwrap();
+        assert_eq!(
+            [&access.name, &access.hosts[0].name, &found.files[viewing::KEY]],
+            ["ann", "lab-1", "SSH key"]
+        );
+        assert!(found.encode().starts_with(OF_VIEWER));
     }
 
     #[test]

@@ -202,6 +202,7 @@ async fn on_host(engine: &Engine, label: &str, selection: &Selection) -> Result<
 /// again.
 pub(super) async fn has_no_hosts(project: &Project, operator: &Operator) -> bool {
     match pool::providers(project, operator) {
+        Ok(_) if pool::viewing::access(project, operator).is_some() => false,
         Ok(providers) => providers.list().await.is_ok_and(|hosts| hosts.is_empty()),
         Err(_) => false,
     }

@@ -1,9 +1,10 @@
 //! Names the replica of each line of the access log. Routers know only its address.
 
-use super::routers::{Request, RouterLines};
+use super::routers::RouterLines;
 use crate::commands::selection::Selection;
 use crate::operator::Operator;
 use hoist_engine::observation::{ObservedService, TaskState};
+use hoist_engine::routers::Request;
 use hoist_engine::{Engine, EngineError, LogLine, labels};
 use hoist_plan::ingress::ClaimedRoute;
 

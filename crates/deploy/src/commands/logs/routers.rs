@@ -7,6 +7,7 @@ use futures_util::{StreamExt, TryStreamExt, future, stream};
 
 use hoist_engine::logs::growing_tails;
 use hoist_engine::observation::ObservedContainer;
+use hoist_engine::routers::Request;
 use hoist_engine::traffic::samples::Sample;
 use hoist_engine::{Engine, EngineError, LogLine, LogOptions, LogStream};
 
@@ -17,29 +18,6 @@ pub(super) enum RouterLines {
     All,
     /// The requests for the Swarm services with these names.
     Requests(Arc<[String]>),
-}
-
-/// A line of the access log: see `log-format` in `provision/ingress/router.cfg.j2`.
-pub(super) struct Request<'a> {
-    /// From the client to the milliseconds.
-    pub text: &'a str,
-    /// The name in the cluster.
-    pub service: &'a str,
-    /// `-` if no replica got it.
-    pub address: &'a str,
-}
-
-impl Request<'_> {
-    pub(super) fn of(line: &LogLine) -> Option<Request<'_>> {
-        line.text.split(' ').next()?.parse::<std::net::IpAddr>().ok()?;
-        let (rest, address) = line.text.rsplit_once(' ')?;
-        let (text, backend) = rest.rsplit_once(' ')?;
-        Some(Request {
-            text,
-            service: backend.rsplit_once('.')?.0,
-            address,
-        })
-    }
 }
 
 impl RouterLines {
@@ -71,6 +49,7 @@ impl RouterLines {
         engine: &Engine,
         router: &ObservedContainer,
     ) -> Result<Option<jiff::Timestamp>, EngineError> {
+        let mut before = 0;
         for options in growing_tails(count.saturating_add(256)) {
             let (mut lines, mut times, mut read) = (engine.container_logs(router, &options), VecDeque::new(), 0);
             while let Some(line) = lines.try_next().await? {
@@ -78,9 +57,11 @@ impl RouterLines {
                 times.extend(line.timestamp.filter(|_| self.has(&line)));
                 times.drain(..times.len().saturating_sub(count as usize));
             }
-            if times.len() as u64 == count || Some(read) < options.tail {
+            // A viewer gets fewer lines than it asks for, also from a longer log.
+            if times.len() as u64 == count || (Some(read) < options.tail && read <= before) {
                 return Ok(times.pop_front());
             }
+            before = read;
         }
         Ok(None)
     }

@@ -46,6 +46,16 @@ pub(crate) async fn recent_problems(
     survey: &PoolSurvey,
     now: i64,
 ) -> Vec<Problem> {
+    if crate::pool::viewing::access(project, operator).is_some() {
+        let cause = "the firewall rules of its hosts are not checked: this access only reads";
+        let note = with_rules(project, survey)
+            .next()
+            .map(|_| Problem::new(Severity::Note, "pool", cause, "hoist hosts ls"));
+        return judge(project, operator, survey, &Answers::new())
+            .into_iter()
+            .chain(note)
+            .collect();
+    }
     let file = recent(project, operator);
     let answers = match json_file::read::<(i64, Answers)>(&file) {
         Some((time, answers)) if (0..REUSED_FOR).contains(&(now - time)) => answers,
@@ -123,10 +133,13 @@ fn members(survey: &PoolSurvey) -> impl Iterator<Item = (&Host, &ObservedNode)> 
     })
 }
 
-async fn ask(project: &Project, operator: &Operator, survey: &PoolSurvey) -> Answers {
+fn with_rules<'a>(project: &Project, survey: &'a PoolSurvey) -> impl Iterator<Item = (&'a Host, &'a ObservedNode)> {
     let encrypts = survey.nodes.len() > 1 && encryption::is_on(project, &survey.nodes);
-    let with_rules = members(survey).filter(|(_, node)| encrypts || is_closed(node) || has_kind(node, OPEN));
-    let asked = with_rules.map(async |(host, _)| {
+    members(survey).filter(move |(_, node)| encrypts || is_closed(node) || has_kind(node, OPEN))
+}
+
+async fn ask(project: &Project, operator: &Operator, survey: &PoolSurvey) -> Answers {
+    let asked = with_rules(project, survey).map(async |(host, _)| {
         let answer = async { within(ANSWER_LIMIT, firewall::state(&log_in(host, operator).await?)).await };
         (host.name.clone(), answer.await)
     });
