@@ -29,7 +29,7 @@ check-catalogue: ## import and check all Rancher stacks and Heat templates below
 compare-compose: build ## compare hoist config with docker compose on the files below FOLDER, and on mutations
 	@crates/compose/tools/compare $(HOIST) $(FOLDER)
 
-fuzz: ## fuzz the loader, import and the .env parser, each for SECONDS (make fuzz SECONDS=600)
+fuzz: ## fuzz the loader, import, .env and the requests of viewers, each for SECONDS (make fuzz SECONDS=600)
 	@setup/packages fuzz
 	@setup/fuzz $(SECONDS)
 

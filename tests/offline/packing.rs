@@ -71,6 +71,10 @@ fn packages_are_complete_and_reproducible() {
             "/share/fish/vendor_completions.d/hoist.fish",
             "./usr/share/fish/vendor_completions.d/hoist.fish",
         ),
+        (
+            "share/hoist/skills/hoist/SKILL.md",
+            "./usr/share/hoist/skills/hoist/SKILL.md",
+        ),
         ("LICENSE-MIT", "./usr/share/doc/hoist/copyright"),
         ("LICENSE-THIRD-PARTY", "./usr/share/doc/hoist/LICENSE-THIRD-PARTY.gz"),
     ] {

@@ -149,6 +149,7 @@ fn foreign_and_locked_names_block_no_other(pool: &Pool) {
         &site.project.run(&["status"]).exits(57).stdout,
         &[foreign, "it has no DNS record"],
     );
+    crate::shared::viewer::Viewer::of(&site.project).sees(&site.project, foreign);
     assert_has(
         &site.project.run(&["doctor"]).exits(57).stdout,
         &["it has no DNS record"],

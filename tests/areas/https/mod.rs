@@ -91,6 +91,8 @@ fn successor_finishes_the_order_of_a_killed_host() {
     until("a failed validation", 60, || {
         site.status().to_string().contains("the CA says")
     });
+    let viewer = crate::shared::viewer::Viewer::of(&site.project);
+    viewer.sees(&site.project, "connection refused");
     for command in ["status", "doctor"] {
         assert_has(
             &site.project.run(&[command]).exits(57).stdout,
@@ -132,6 +134,7 @@ fn repeated_down_and_up_and_a_restore_need_one_order() {
     site.ca.point("shop.test", &site.hosts[0].address);
     site.up();
     site.until_valid("shop.test", 0);
+    crate::shared::viewer::Viewer::of(&site.project).sees(&site.project, r#""state": "valid""#);
     let expires = site.status()["certificates"][0]["expires"].as_str().unwrap().to_owned();
     assert_has(&site.project.run(&["doctor"]).stdout, &[&expires]);
     for _ in 0..2 {

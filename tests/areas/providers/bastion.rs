@@ -78,6 +78,10 @@ fn one_floating_ip_is_enough_for_a_pool() {
             .contains("localhost")
     }));
     tunnel.kill();
+    let viewer = lab.hoist(&["viewer", "create", "ann"]).succeeds().stdout.clone();
+    let mut stats = lab.command_in("project", &["stats", "--no-stream", "hidden"]);
+    stats.env("HOIST_CREDENTIALS", viewer).env_remove("OS_PASSWORD");
+    assert!(run(&mut stats).succeeds().stdout.contains("hidden"));
     lab.says(&["up"], &["nothing to change"]);
     lab.hoist(&["volumes", "move", "data", "inner-1"])
         .fails(27, &["inner-1 is not in zone `a`"]);

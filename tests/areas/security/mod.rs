@@ -13,6 +13,7 @@ mod open_settings;
 mod reserved_labels;
 mod revisions;
 mod terminal;
+mod viewers;
 
 use hoist_test_support::{Project, docker};
 

@@ -23,3 +23,4 @@ pub mod servers;
 pub mod sftp;
 pub mod site;
 pub mod terminal;
+pub mod viewer;

@@ -68,6 +68,8 @@ fn postgres_under_writes_returns_from_s3_on_three_hosts() {
     let kept = lab.list("backup");
     assert!(kept.len() >= 3 && kept.iter().all(|one| one["dump"] == true));
     assert_has(&lab.hoist("status"), &["LAST BACKUP", "ago"]);
+    let viewer = crate::shared::viewer::Viewer::of(&lab.project);
+    viewer.sees(&lab.project, "succeeded");
     assert_has(&lab.run("hosts survive").stdout, &["_rows`: the last backup is"]);
     assert_has(&lab.hoist("backup verify"), &["has loaded its dump", "`db` is healthy"]);
     lab.run("backup restore rows").fails(15, &["never replaces"]);
@@ -84,6 +86,7 @@ fn postgres_under_writes_returns_from_s3_on_three_hosts() {
         &lab.run("status").exits(57).stdout,
         &["the last backup is", "$ hoist backup restore rows\n"],
     );
+    viewer.sees(&lab.project, "hoist backup restore rows");
     lab.run("backup now").fails(32, &["is gone"]);
     lab.hooks.expect("backup-failed", "problem");
     lab.hoist("rm --stop --force writer");

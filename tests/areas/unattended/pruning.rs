@@ -52,6 +52,8 @@ fn copied_images_outlive_pruning_and_come_back() {
         &worker.id,
         "docker rm --force --volumes $(docker ps --all --quiet) && docker system prune --all --force",
     );
+    crate::shared::viewer::Viewer::of(&lab.project)
+        .sees(&lab.project, "the image of the ingress is missing on lab-2\"");
     let status = lab.run("status").output();
     for user in ["the controller", "the ingress"] {
         assert!(

@@ -25,6 +25,8 @@ const LINES: &str = "hosts up --rejoin | lab-2  examined on request
     pki revoke first@ci-pipeline | - operator first
     ci create second | pipeline `second`
     ci revoke first | pipeline `first`
+    viewer create second | admits viewer `second`
+    viewer revoke first | refuses viewer `first`
     context export | + context
     context rm | nothing
     confirm | service web keeps its new version
@@ -58,6 +60,7 @@ volumes: {{data: {{}}}}"
         "up",
         "notify test",
         "ci create first",
+        "viewer create first",
         "save --passphrase-file password first.age",
     ] {
         lab.hoist(words);

@@ -27,6 +27,8 @@ services:
     until("the page", 30, || get(&site, "/passwd").is_ok());
     lab.hoist("run tick");
     assert_has(&lab.run("status").exits(56).stdout, &["`hoist up` has stopped halfway"]);
+    let viewer = crate::shared::viewer::Viewer::of(&lab.project);
+    viewer.sees(&lab.project, "`hoist up` has stopped halfway");
     file("command: [sleep, '3600']");
     lab.hoist("up");
     lab.hoist("status");
@@ -34,6 +36,7 @@ services:
     lab.hoist("exec web killall httpd");
     until("the outage in `status`", 60, || lab.run("status").code == Some(57));
     assert_has(&lab.run("status").stdout, &["route to port 8000"]);
+    viewer.sees(&lab.project, "route to port 8000");
     assert_has(&lab.run("doctor").exits(57).stdout, &["_web"]);
     assert_has(&lab.hooks.expect("service", "problem"), &["route to port 8000"]);
     lab.hoist("restart web");
