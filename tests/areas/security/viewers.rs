@@ -207,6 +207,11 @@ impl Pool {
                 .ok_or(viewer.to_string())
         });
         assert_eq!(self.viewer.hoist(&["logs", "web"]).matches("started").count(), 3);
+        let of_controller = self.viewer.run(&["logs", "hoist-controller"]);
+        assert!(
+            of_controller.stdout.is_empty() && of_controller.stderr.contains("is left out"),
+            "{of_controller}"
+        );
         let requests = [&self.viewer, &self.operator].map(|own| own.hoist(&words("logs --requests --tail 9")));
         assert!(
             requests[0].contains("/passwd") && requests[0] == requests[1],

@@ -128,6 +128,18 @@ impl<'a> Logs<'a> {
         options: &LogOptions,
     ) -> Result<Logs<'a>, DeployError> {
         pool.warn_of_left_out("logs", |host| selection.has_host(host), operator);
+        let is_confined = pool::viewing::access(&selection.project, operator).is_some_and(|own| own.project.is_some());
+        if is_confined
+            && selection
+                .services
+                .iter()
+                .any(|name| name == hoist_plan::controller::NAME)
+        {
+            let message = "the controller's log is left out, because it is about all projects";
+            operator
+                .events
+                .warn_with(message, "ask an operator, or a viewer of the pool");
+        }
         let mut own = selection.clone();
         own.services
             .retain(|name| pool.hosts.is_empty() || !SYSTEM_SERVICES.contains(&name.as_str()));
