@@ -54,7 +54,14 @@ fn three_routers_at_rest_check_a_replica_once_a_second() {
     let _cleanups = [start(names[0], None), start(names[1], Some("/"))];
     std::thread::sleep(Duration::from_secs(3));
     let count = |name| {
-        let counted = inside(name, "wc -l </tmp/accepted; date +%s.%N");
+        // Without `health`, HAProxy resets the connection before the replica can accept it. This is `ActiveOpens`.
+        let opened = "mawk '/^Tcp: [0-9]/ { print $6 }' /proc/net/snmp";
+        let checks = if name == names[0] {
+            opened
+        } else {
+            "wc -l </tmp/accepted"
+        };
+        let counted = inside(name, &format!("{checks}; date +%s.%N"));
         let (checks, time) = counted.split_once('\n').unwrap();
         (checks.parse::<f64>().unwrap(), time.parse::<f64>().unwrap())
     };

@@ -362,6 +362,12 @@ impl Pool {
             assert!(output.contains("broken"), "{output}");
         }
         self.operator.hoist(&["up", "--remove-orphans"]);
+        // Swarm removes containers later, which the next part would take for the work of a viewer.
+        wait_for("the removal of its containers", Duration::from_secs(60), || {
+            let left = ["ps", "--all", "--quiet", "--filter", "name=_broken"];
+            let left = String::from_iter(hosts.iter().map(|host| host.docker(&left)));
+            left.is_empty().then_some(()).ok_or(left)
+        });
     }
 
     fn refusals(&self) {
