@@ -14,6 +14,7 @@ use hoist_base::difference::confidential::SecretValues;
 use hoist_engine::alerts::{Alerts, Delivery, Message, Webhook};
 use hoist_engine::error::Logged;
 use hoist_engine::health::{self, Facts};
+use hoist_engine::observation::TaskState;
 use hoist_engine::{Engine, EngineError, LogOptions, labels};
 
 const LONGEST_PAUSE: Duration = Duration::from_secs(30);
@@ -102,27 +103,37 @@ fn reader(webhook: &Webhook) -> String {
     )
 }
 
-/// Returns the last lines of the message's task. `None` if its project's secrets cannot be hidden in them.
-async fn excerpt(engine: &Engine, message: &Message, webhook: &Webhook) -> Option<Vec<String>> {
-    let task = message.task.as_deref()?;
-    let lines = engine.task_logs(
-        task,
-        &LogOptions {
-            tail: Some(LOG_LINES),
-            ..LogOptions::default()
-        },
-    );
-    let lines: Vec<String> = lines
+async fn last_lines(engine: &Engine, task: &str) -> Vec<String> {
+    let options = LogOptions {
+        tail: Some(LOG_LINES),
+        ..LogOptions::default()
+    };
+    engine
+        .task_logs(task, &options)
         .take_until(tokio::time::sleep(LOG_LIMIT))
         .filter_map(async |line| Some(line.ok()?.text))
         .collect()
-        .await;
-    let project = message
-        .subjects
-        .first()?
-        .split('/')
-        .next()
-        .filter(|_| !lines.is_empty())?;
+        .await
+}
+
+/// Returns the last lines of the message's task. `None` if its project's secrets cannot be hidden in them.
+async fn excerpt(engine: &Engine, message: &Message, webhook: &Webhook) -> Option<Vec<String>> {
+    let mut lines = last_lines(engine, message.task.as_deref()?).await;
+    let subject = message.subjects.first()?;
+    let (project, service) = subject.split_once('/').unwrap_or((subject, ""));
+    if lines.is_empty() && message.event == "service" {
+        // Swarm keeps few tasks of a replica, so those of one that keeps crashing soon go.
+        let of_service = [
+            format!("{}={project}", labels::PROJECT),
+            format!("{}={service}", labels::SERVICE),
+        ];
+        let tasks = engine.tasks(&[&of_service[0], &of_service[1]]).await.logged()?;
+        let newest = tasks.iter().find(|task| task.state == TaskState::Failed)?;
+        lines = last_lines(engine, &newest.id).await;
+    }
+    if lines.is_empty() {
+        return None;
+    }
     let services = engine
         .services(&[&format!("{}={project}", labels::PROJECT)])
         .await

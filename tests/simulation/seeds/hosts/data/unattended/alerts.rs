@@ -36,6 +36,24 @@ fn host_with_50_replicas_gives_one_message_each_way() {
 }
 
 #[test]
+fn late_message_has_the_log_of_a_later_crash() {
+    deployed(1, "a: {image: a}", "", async |lab| {
+        lab.control(5).await;
+        lab.write(
+            "a: {image: a}, c: {image: c, command: [sh, -c, 'echo broken; exit 1']}",
+            "",
+        );
+        assert!(matches!(lab.up(UpOptions::default()).await, Ending::Failed(_)));
+        lab.world.status.set(503);
+        lab.control(200).await;
+        lab.world.status.set(200);
+        lab.control(20).await;
+        let last = lab.world.messages.take().pop().unwrap();
+        assert_eq!([&last["event"], &last["log"][0]], ["service", "broken"]);
+    });
+}
+
+#[test]
 fn services_and_certificates_are_reported_after_a_minute() {
     let good = "a: {image: a}, b: {image: b}, once: {image: c, command: ['true'], restart: 'no'}";
     deployed(1, good, "", async |lab| {
