@@ -20,7 +20,7 @@ use super::settings::Settings;
 use hoist_compose::dotenv::{self, Variables};
 use hoist_compose::load::FileReader;
 use hoist_compose::model::Encrypted;
-use hoist_compose::overlay::Overlay;
+use hoist_compose::overlay::{Overlay, preview};
 use hoist_compose::{Diagnostic, LoadRequest, Stages};
 
 /// The names of Compose files, in Docker Compose's order of preference.
@@ -89,12 +89,16 @@ impl ProjectFiles {
 /// There is no Compose file, an environment file is unreadable or malformed, or a variable has an
 /// invalid value.
 pub fn find(settings: &Settings, reader: &EnvFiles) -> Result<ProjectFiles, CliError> {
-    let mut found = Search::new(settings, settings.env.as_deref(), reader).run()?;
-    if let Some(name) = &settings.env {
-        found.originals.check(name)?;
+    let family = family(settings);
+    if family == Some(preview::NAME) && has_previews(settings) {
+        reader.withhold_from_preview();
+    }
+    let mut found = Search::new(settings, family, reader).run()?;
+    if let Some((name, family)) = settings.env.as_ref().zip(family) {
+        found.originals.check(name, family)?;
         let (base, overlays) = (
             Search::new(settings, None, reader).run()?,
-            found.originals.overlays(name),
+            found.originals.overlays(family),
         );
         found
             .files
@@ -109,6 +113,22 @@ pub fn find(settings: &Settings, reader: &EnvFiles) -> Result<ProjectFiles, CliE
     }
     reader.redact(&mut found.unset_variables);
     Ok(found)
+}
+
+/// Returns the word in the names of the environment's files.
+fn family(settings: &Settings) -> Option<&str> {
+    let name = settings.env.as_deref()?;
+    Some(if preview::is_in_family(name) && has_previews(settings) {
+        preview::NAME
+    } else {
+        name
+    })
+}
+
+/// The search for the environment reports any error of this one.
+fn has_previews(settings: &Settings) -> bool {
+    let found = Search::new(settings, None, &EnvFiles::default()).run();
+    found.is_ok_and(|own| own.originals.has_previews())
 }
 
 /// Returns the variables for interpolation. Decrypts them only if one of `wanted` may be encrypted.
@@ -133,7 +153,7 @@ pub fn variables<'a>(
 
 /// Returns the variables of the process, and the `COMPOSE_…` variables of the environment files.
 pub fn own_variables(settings: &Settings) -> BTreeMap<String, String> {
-    Search::new(settings, settings.env.as_deref(), &EnvFiles::default()).shell
+    Search::new(settings, family(settings), &EnvFiles::default()).shell
 }
 
 /// Returns whether a file's name means standard input.
@@ -143,7 +163,7 @@ pub fn is_stdin(file: &Path) -> bool {
 
 struct Search<'s> {
     settings: &'s Settings,
-    /// The value of `--env`.
+    /// The word in the names of the environment's files.
     env: Option<&'s str>,
     reader: &'s EnvFiles,
     /// The variables of the process, and the `COMPOSE_…` variables from `.env`.
@@ -170,6 +190,10 @@ impl<'s> Search<'s> {
             unset_variables: Vec::new(),
             overridden: BTreeMap::new(),
         };
+        // All previews have the same files, which therefore need the name.
+        if let Some(name) = settings.env.clone().filter(|_| env == Some(preview::NAME)) {
+            search.shell.insert("HOIST_ENV".to_owned(), name);
+        }
         search.settings_from_env_file();
         search
     }

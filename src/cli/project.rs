@@ -1,10 +1,12 @@
 //! Reads and loads the project of a command.
 
+mod data_source;
 mod texts;
 
 use std::path::PathBuf;
 use std::sync::Arc;
 
+pub(crate) use data_source::load as load_data_source;
 pub use texts::ProjectTexts;
 pub(crate) use texts::read;
 
@@ -110,10 +112,19 @@ pub fn load_to_roll_back(settings: &Settings, output: &Output) -> Result<Arc<Pro
 }
 
 fn checked(services: &[String], needs: Needs, settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
-    let loaded = load_all(services, Stages::default(), needs, settings, output)?;
+    let mut loaded = load_all(services, Stages::default(), needs, settings, output)?;
     check_no_environment(&loaded.project, settings, output)?;
     if !loaded.refused.is_empty() {
         return Err(CliError::Compose(loaded.refused));
+    }
+    let data = loaded
+        .project
+        .environment
+        .preview
+        .as_ref()
+        .and_then(|own| own.data.as_deref());
+    if let Some(name) = data.filter(|_| needs == Needs::Everything) {
+        loaded.project.data_source = Some(Arc::new(data_source::load(name, &loaded.project, settings, output)?));
     }
     Ok(Arc::new(loaded.project))
 }
@@ -257,6 +268,11 @@ pub(crate) fn recalled(
     Ok(Arc::new(loaded.project))
 }
 
+/// A dry run without a terminal may be that of a pull request, whose files anybody can write.
+fn may_fetch(settings: &Settings, output: &Output) -> bool {
+    !settings.dry_run || !settings.is_viewer && output.can_ask()
+}
+
 fn load_all(
     services: &[String],
     stages: Stages,
@@ -270,11 +286,10 @@ fn load_all(
         all_attributes_listed: false,
         ..stages
     };
-    // A dry run without a terminal may be that of a pull request, whose files anybody can write.
-    let needs = if settings.dry_run && (settings.is_viewer || !output.can_ask()) {
-        Needs::Nothing
-    } else {
+    let needs = if may_fetch(settings, output) {
         needs
+    } else {
+        Needs::Nothing
     };
     let decrypting = || EnvFiles::decrypting(&settings.environment);
     let reader = if needs >= Needs::Builds {

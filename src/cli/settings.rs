@@ -153,7 +153,7 @@ impl Settings {
             project_name: arguments.project_name.clone(),
             env: (arguments.env.as_deref().or(environment.get("HOIST_ENV")))
                 .filter(|name| !name.is_empty())
-                .map(str::to_owned),
+                .map(hoist_compose::overlay::preview::safe_name),
             project_directory: arguments
                 .project_directory
                 .clone()

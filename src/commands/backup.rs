@@ -52,6 +52,9 @@ enum BackupCommand {
         /// becomes a snapshot
         #[arg(long, conflicts_with = "to")]
         replace: bool,
+        /// With `--replace`: use the backups of this environment; `production` is the project itself
+        #[arg(long, value_name = "ENVIRONMENT", requires = "replace")]
+        from: Option<String>,
         /// Restore onto this host [default: one that fits the services]
         #[arg(long, value_name = "HOST")]
         to: Option<String>,
@@ -144,13 +147,25 @@ pub async fn backup(arguments: BackupArguments, settings: &Settings, output: &Ou
             volumes,
             choice,
             replace,
+            from,
             to,
             waiting,
         } => {
             let (choice, is_dry_run) = (&SnapshotChoice::from(choice), settings.dry_run);
+            let source = from
+                .map(|name| project::load_data_source(&name, &project, settings, output))
+                .transpose()?;
             let command = async |operator: &_| {
                 if replace {
-                    Box::pin(backup::replace(&project, operator, &volumes, choice, is_dry_run)).await
+                    Box::pin(backup::replace_from(
+                        &project,
+                        source.as_ref(),
+                        operator,
+                        &volumes,
+                        choice,
+                        is_dry_run,
+                    ))
+                    .await
                 } else {
                     restore_chosen(&project, operator, &volumes, choice, to.as_deref(), is_dry_run).await
                 }

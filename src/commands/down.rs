@@ -13,6 +13,7 @@ use crate::cli::settings::Settings;
 use crate::ui::output::Output;
 use hoist_compose::Project;
 use hoist_deploy::commands::down::{self, DownOptions, RemovedImages};
+use hoist_deploy::commands::previews;
 
 /// Stop and remove services and networks.
 ///
@@ -39,6 +40,9 @@ pub struct DownArguments {
     /// services or projects use the hosts: their data on servers and local hosts is lost
     #[arg(long, requires = "deletes")]
     force: bool,
+    /// Remove only the expired previews of the pool, with their data
+    #[arg(long, conflicts_with_all = ["services", "volumes", "remove_orphans", "hosts", "rmi", "timeout"])]
+    expired: bool,
     /// Remove images from the hosts: `local` for services without `image`, `all` for all services
     #[arg(long, value_name = "WHICH", value_parser = ["local", "all"])]
     rmi: Option<String>,
@@ -52,6 +56,14 @@ pub struct DownArguments {
 /// Loads the project and removes it.
 pub async fn down(arguments: DownArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let (project, whole) = project::load_running(&arguments.services, settings, output)?;
+    if arguments.expired {
+        let command = async |operator: &_| previews::remove_expired(&project, operator, settings.dry_run).await;
+        let plan = arguments.waiting.with_progress(settings, output, command).await?;
+        if settings.dry_run {
+            output.data(&crate::ui::plan::render(&plan));
+        }
+        return Ok(());
+    }
     let options = DownOptions {
         what: hoist_plan::DownPlanOptions {
             services: arguments.services,

@@ -16,6 +16,8 @@ use hoist_deploy::state::known_projects;
 use hoist_engine::error::cause_chain;
 
 /// List the projects on the current engine, and on the pools that this machine has deployed to.
+///
+/// With `--env`, also lists those on the pool of that environment. Previews have their address, age and expiry.
 #[derive(Debug, Args)]
 pub struct LsArguments {
     /// Include stopped projects and containers
@@ -49,6 +51,15 @@ pub async fn ls(arguments: LsArguments, settings: &Settings, output: &Output) ->
             }
             Err(error) => failures.push(error),
         }
+    }
+    // A pipeline has deployed the previews, and remembers nothing itself.
+    match settings.env.as_ref().map(|_| project::load(settings, output)) {
+        Some(Ok(project)) if !project.hosts.is_empty() => drop(pools.insert(project.pool.name.clone(), project)),
+        None | Some(Ok(_) | Err(CliError::NoFile { .. })) => {}
+        Some(Err(error)) => output.warning(
+            &format!("the pool of `--env` is left out: {}", cause_chain(&error)),
+            None,
+        ),
     }
     let operator = settings.read_only_operator(output);
     let members: Vec<_> = [None]

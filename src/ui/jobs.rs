@@ -104,7 +104,12 @@ pub(crate) fn restore(planned: &RestorePlan, replaces: bool) -> String {
     }
     if replaces {
         lines.extend(services.users.iter().map(|name| format!("stop service `{name}`")));
-        lines.push("swap the data, and keep what it replaces as a snapshot".to_owned());
+        let fate = if planned.deletes_replaced {
+            "delete what it replaces"
+        } else {
+            "keep what it replaces as a snapshot"
+        };
+        lines.push(format!("swap the data, and {fate}"));
     }
     lines.extend(services.users.iter().map(|name| format!("start service `{name}`")));
     lines.extend(

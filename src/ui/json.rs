@@ -42,6 +42,14 @@ pub fn object(event: &Event, time: &str) -> Value {
             json!({"replaces": old, "old_replicas": scales.old, "new_replicas": scales.new}),
         ),
         Event::Published { service, addresses } => ("published", Some(service), json!({"addresses": addresses})),
+        Event::Preview(own) => {
+            let expires = hoist_engine::jobs::time_text(own.expires);
+            (
+                "preview",
+                Some(&own.environment),
+                json!({"addresses": own.addresses, "expires": expires}),
+            )
+        }
         Event::Finished {
             command,
             project,
@@ -248,6 +256,7 @@ mod tests {
         {"time":"T","kind":"note","message":"`web` runs as containers: `privileged`"}
         {"time":"T","kind":"rolling","name":"green","replaces":"blue","old_replicas":2,"new_replicas":4}
         {"time":"T","kind":"published","name":"web","addresses":["10.0.0.1:80","10.0.0.2:80"]}
+        {"time":"T","kind":"preview","name":"preview-42","addresses":["https://preview-42.preview.example.org"],"expires":"1970-01-01T00:00:00Z"}
         {"time":"T","kind":"finished","command":"up","project":"shop","changes":3,"seconds":12.345}
         {"time":"T","kind":"finished","command":"up","project":"shop","changes":0,"seconds":12.345}
         "#);

@@ -179,7 +179,7 @@ pub fn volumes(rows: &[LocatedVolume], on_pool: bool) -> (String, String) {
 
 /// Renders `hoist ls`.
 pub fn projects(rows: &[ProjectStatus]) -> (String, String) {
-    let mut table = Table::new(["NAME", "STATUS", "POOL", "CONFIG FILES"]).spaced(17, 3);
+    let mut table = Table::new(["NAME", "STATUS", "POOL", "ADDRESS", "AGE", "EXPIRES", "CONFIG FILES"]).spaced(17, 3);
     let mut objects = Vec::new();
     for row in rows {
         let states: Vec<String> = row
@@ -192,11 +192,27 @@ pub fn projects(rows: &[ProjectStatus]) -> (String, String) {
         } else {
             states.join(", ")
         };
-        let object = json!({"Name": row.name, "Status": status, "ConfigFiles": row.files.join(","), "Pool": row.pool});
-        table.row(cells(&object, &["Name", "Status", "Pool", "ConfigFiles"]));
+        let mut object =
+            json!({"Name": row.name, "Status": status, "ConfigFiles": row.files.join(","), "Pool": row.pool});
+        let mut shown = object.clone();
+        if let Some(own) = &row.preview {
+            let [created, expires] = [own.created, own.expires].map(hoist_engine::jobs::time_text);
+            object["Preview"] = json!({"Environment": own.environment, "Addresses": own.addresses, "Created": created, "Expires": expires});
+            let [age, expiry] = own.ages(jiff::Timestamp::now().as_second());
+            [shown["Address"], shown["Age"], shown["Expires"]] =
+                [own.addresses.join(", "), age, expiry].map(Value::from);
+        }
+        table.row(cells(
+            &shown,
+            &["Name", "Status", "Pool", "Address", "Age", "Expires", "ConfigFiles"],
+        ));
         objects.push(object);
     }
     let has_pools = rows.iter().any(|row| !row.pool.is_empty());
+    let has_previews = rows.iter().any(|row| row.preview.is_some());
+    let table = ["ADDRESS", "AGE", "EXPIRES"]
+        .into_iter()
+        .fold(table, |table, name| table.optional(name, has_previews));
     (
         table.optional("POOL", has_pools).render(),
         Value::Array(objects).to_string(),

@@ -58,7 +58,10 @@ impl Board {
             return None;
         }
         let status_text = words::remark(event)?;
-        if matches!(event, Event::Published { .. } | Event::Finished { .. }) {
+        if matches!(
+            event,
+            Event::Published { .. } | Event::Preview(_) | Event::Finished { .. }
+        ) {
             self.closing.push(status_text);
             return None;
         }

@@ -173,6 +173,7 @@ mod tests {
         note: `web` runs as containers: `privileged`
         step: blue 2, green 4
         web answers on 10.0.0.1:80, 10.0.0.2:80
+        preview `preview-42` runs at https://preview-42.preview.example.org until 1970-01-01T00:00:00Z
         `up` of `shop`: 3 changes in 12.3 s
         `up` of `shop`: nothing to change (12.3 s)
         ");

@@ -88,6 +88,11 @@ pub fn every_event() -> Vec<Event> {
             service: "web".to_owned(),
             addresses: vec!["10.0.0.1:80".to_owned(), "10.0.0.2:80".to_owned()],
         },
+        Event::Preview(hoist_engine::previews::Preview {
+            environment: "preview-42".to_owned(),
+            addresses: vec!["https://preview-42.preview.example.org".to_owned()],
+            ..Default::default()
+        }),
         finished(3),
         finished(0),
     ]);

@@ -7,6 +7,7 @@ use hoist_compose::Place;
 use hoist_deploy::event::{
     ContainerProgress, Event, HostProgress, ImageProgress, ResourceKind, ResourceProgress, ServiceProgress,
 };
+use hoist_engine::jobs::time_text;
 use hoist_plan::Difference;
 use hoist_plan::operations::rolling::Scales;
 
@@ -141,6 +142,7 @@ pub fn line(event: &Event) -> Option<StatusLine> {
         | Event::Differences { .. }
         | Event::Rolling { .. }
         | Event::Published { .. }
+        | Event::Preview(_)
         | Event::Finished { .. } => None,
     }
 }
@@ -153,6 +155,14 @@ pub fn remark(event: &Event) -> Option<String> {
         Event::Differences { subject, differences } => Some(changes(subject, differences)),
         Event::Rolling { old, new, scales } => Some(rolling(old, new, *scales)),
         Event::Published { service, addresses } => Some(published(service, addresses)),
+        Event::Preview(own) => {
+            let addresses = String::from_iter(own.addresses.iter().map(|url| format!(" at {url}")));
+            Some(format!(
+                "preview `{}` runs{addresses} until {}",
+                own.environment,
+                time_text(own.expires)
+            ))
+        }
         Event::Finished {
             command,
             project,

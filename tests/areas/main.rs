@@ -26,6 +26,7 @@ mod openstack;
 mod outages;
 mod patches;
 mod platforms;
+mod previews;
 mod providers;
 mod rented;
 mod restores;

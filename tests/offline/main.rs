@@ -13,6 +13,7 @@ mod loading;
 mod log;
 mod packing;
 mod planning;
+mod previews;
 mod released_paths;
 mod silent_cloud;
 mod simulated_engine;

@@ -155,7 +155,8 @@ fn finish(request: &LoadRequest<'_>, secret_values: &[String], findings: &mut Fi
 }
 
 /// The merged files with their defaults.
-struct MergedFiles {
+struct MergedFiles<'a> {
+    derivation: Option<Derivation<'a>>,
     tree: Node,
     name: String,
     variables: BTreeMap<String, String>,
@@ -179,7 +180,11 @@ fn without(overlay: &Overlay, request: &LoadRequest<'_>) -> Option<(Node, String
     merged(&base, None, &mut Findings::default()).map(|own| (own.tree, own.name))
 }
 
-fn merged(request: &LoadRequest<'_>, overlay: Option<&Overlay>, findings: &mut Findings) -> Option<MergedFiles> {
+fn merged<'a>(
+    request: &LoadRequest<'_>,
+    overlay: Option<&'a Overlay>,
+    findings: &mut Findings,
+) -> Option<MergedFiles<'a>> {
     let mut files = parsed(request, findings)?;
     let mut name = project_name(request, &files, findings);
     let derivation = overlay.map(|own| Derivation::begin(own, without(own, request), &mut files));
@@ -209,7 +214,7 @@ fn merged(request: &LoadRequest<'_>, overlay: Option<&Overlay>, findings: &mut F
     }
     let uses = support::uses(&tree, request.stages.all_attributes_listed);
     if let Some(derivation) = &derivation {
-        derivation.finish(&mut tree, &request.environment);
+        derivation.finish(&mut tree, &request.environment, findings);
     }
     if request.stages.normalization {
         set_name(&mut tree, &name);
@@ -224,6 +229,7 @@ fn merged(request: &LoadRequest<'_>, overlay: Option<&Overlay>, findings: &mut F
         environment::fill_unset(&mut tree, known);
     }
     Some(MergedFiles {
+        derivation,
         tree,
         name,
         variables: set.variables,
@@ -243,6 +249,7 @@ fn run(
     let merged = merged(request, overlay, findings)?;
     *secret_values = merged.secrets();
     let MergedFiles {
+        derivation,
         mut tree,
         name,
         mut variables,
@@ -264,7 +271,7 @@ fn run(
     let unneeded = selection::unneeded(&tree, request);
     if request.stages.environment_resolution {
         let is_required = |service: &str| request.stages.env_files_required && !unneeded.contains(service);
-        let name = overlay.map(|own| own.name.as_str());
+        let name = derivation.as_ref().map(Derivation::family);
         environment::resolve(&mut tree, &variables, name, request.read, is_required, findings);
     }
     environment::resolve_labels(&mut tree, request.read, findings);
@@ -287,6 +294,9 @@ fn run(
     let mut project = typed::project(Arc::clone(&tree), &disabled, frame, findings, unusable);
     crate::backup::complete(&mut project, backup);
     limits::check_replicas(&project, &tree, findings);
+    if let Some(derivation) = &derivation {
+        derivation.guard_preview(&project, &tree, findings);
+    }
     for source in relative_sources {
         let relative = paths::relative(&project.directory, &source);
         if relative.starts_with("..") && !project.hosts.is_empty() {
@@ -408,7 +418,7 @@ fn project_name(request: &LoadRequest<'_>, files: &[ComposeFile], findings: &mut
     })
 }
 
-impl MergedFiles {
+impl MergedFiles<'_> {
     /// Returns the values of secrets from the environment. Messages must not contain them.
     fn secrets(&self) -> Vec<String> {
         entries(&self.tree, "secrets")

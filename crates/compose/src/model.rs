@@ -31,7 +31,7 @@ pub use affinity::{Affinity, AffinityRule, AffinityTarget};
 pub use attached::{Link, ServiceNetwork, VolumesFrom, VolumesSource};
 pub use deploy::{Deploy, DeployMode, EndpointMode, Resources, RestartCondition, RestartPolicy, UpdateConfig};
 pub use encrypted::Encrypted;
-pub use environment::Environment;
+pub use environment::{Environment, PreviewSettings};
 pub use file_object::{FileObject, FileReference, FileSource};
 pub use hook::{Hook, PreStart};
 pub use hosts::{
@@ -97,6 +97,9 @@ pub struct Project {
     pub places: Places,
     /// Its relation to other deployments of the same files.
     pub environment: Environment,
+    /// The environment of [`PreviewSettings::data`]. The caller of the loader adds it.
+    #[doc(hidden)]
+    pub data_source: Option<std::sync::Arc<Project>>,
     /// The values from files of SOPS.
     pub encrypted: Encrypted,
     /// The value of `DOCKER_DEFAULT_PLATFORM`.

@@ -3,11 +3,13 @@
 
 mod own_names;
 mod pool;
+pub mod preview;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::assemble::ComposeFile;
+use crate::findings::Findings;
 use crate::model::Environment;
 use crate::tree::{Node, Put, Value};
 use crate::typed::read::{entries, flag, text, texts};
@@ -63,6 +65,7 @@ impl<'a> Derivation<'a> {
             derivation.drop_replaced_settings(document);
             derivation.drop_replaced_sources(document);
             derivation.drop_replaced_routes(document);
+            derivation.drop_receivers(document);
         }
         derivation
     }
@@ -78,12 +81,13 @@ impl<'a> Derivation<'a> {
     }
 
     /// Completes the merged files.
-    pub(crate) fn finish(&self, tree: &mut Node, variables: &BTreeMap<String, String>) {
+    pub(crate) fn finish(&self, tree: &mut Node, variables: &BTreeMap<String, String>, findings: &mut Findings) {
         let (name, place) = (&self.overlay.name, tree.place.clone());
         let shares_pool = self.shares_pool(tree, variables);
         if !shares_pool {
             self.separate_pool(tree);
         }
+        let preview = self.finish_preview(tree, findings).map(|own| ("preview", own));
         own_names::of_builds(tree, name);
         if let Some(base) = &self.base {
             own_names::of_resources(tree, base, name);
@@ -97,7 +101,16 @@ impl<'a> Derivation<'a> {
             ("states", Node::new(states, place.clone())),
         ];
         if let Some(root) = tree.as_map_mut() {
-            root.put(Environment::KEY, Node::map(&place, fields));
+            root.put(Environment::KEY, Node::map(&place, fields.into_iter().chain(preview)));
+        }
+    }
+
+    /// Returns the word in the names of the environment's files and of its pool.
+    pub(crate) fn family(&self) -> &'a str {
+        if self.is_preview() {
+            preview::NAME
+        } else {
+            &self.overlay.name
         }
     }
 
@@ -146,6 +159,7 @@ pub(crate) fn read(tree: &Node) -> Environment {
         base: text(node, "of").unwrap_or_default(),
         shares_pool: flag(node, "shares_pool"),
         states: texts(node, "states"),
+        preview: node.get("preview").and_then(preview::read),
         ..Environment::default()
     };
     tree.get(Environment::KEY).map(read).unwrap_or_default()

@@ -110,7 +110,7 @@ impl Node {
     }
 
     /// Creates a mapping from a short form. The position of each key is that of its value.
-    pub(crate) fn map<const N: usize>(place: &Place, entries: [(&str, Node); N]) -> Self {
+    pub(crate) fn map<'a>(place: &Place, entries: impl IntoIterator<Item = (&'a str, Node)>) -> Self {
         let mut mapping = Mapping::default();
         for (key, value) in entries {
             mapping.put(key, value);

@@ -107,6 +107,7 @@ pub fn project(
         extensions,
         places: Places::of(Arc::clone(&tree)),
         environment,
+        data_source: None,
         encrypted: Default::default(),
         default_platform: (frame.variables.get("DOCKER_DEFAULT_PLATFORM").cloned()).filter(|own| !own.is_empty()),
         name: frame.name,

@@ -150,6 +150,7 @@ fn announce_deployment(alerts: &mut Alerts, record: &AuditRecord) {
         ..
     } = record;
     if result != "started"
+        && !record.of_preview
         && DEPLOYMENTS
             .iter()
             .any(|name| format!("{command} ").starts_with(&format!("{name} ")))

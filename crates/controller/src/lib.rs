@@ -1,4 +1,5 @@
-//! The controller: keeps certificates and DNS records, starts jobs and backups, records traffic, and sends alerts.
+//! The controller: keeps certificates and DNS records, starts jobs and backups, stops expired previews, records traffic,
+//! and sends alerts.
 //!
 //! It runs on a manager, calls only its engine, CAs, DNS and webhooks, and listens only for `x-pool.metrics`. Its
 //! state is in the cluster ([`hoist_engine::acme`], [`hoist_engine::jobs`], [`hoist_engine::alerts`],
@@ -14,6 +15,7 @@ mod jobs;
 pub mod keys;
 mod metrics;
 pub mod outside;
+mod previews;
 mod renewals;
 mod routers;
 mod schedule;

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 
 use crate::alerts::{Detector, delivery};
 use crate::outside::Outside;
-use crate::{CALL_LIMIT, INTERVAL, jobs, metrics, traffic};
+use crate::{CALL_LIMIT, INTERVAL, jobs, metrics, previews, traffic};
 use hoist_engine::Engine;
 use hoist_engine::acme::Wanted;
 use hoist_engine::alerts::Receivers;
@@ -50,6 +50,14 @@ pub async fn run(engine: &Engine, receivers: &[Receivers], wanted: &[Wanted], ou
             tokio::time::sleep(INTERVAL).await;
         }
     };
+    let expiries = async {
+        loop {
+            if let Err(error) = previews::round(engine, outside.now()).await {
+                tracing::warn!("{}", cause_chain(&error));
+            }
+            tokio::time::sleep(previews::INTERVAL).await;
+        }
+    };
     let deliveries = webhooks
         .iter()
         .map(|one| delivery::run(engine, &receivers[0].pool, one, outside));
@@ -59,6 +67,7 @@ pub async fn run(engine: &Engine, receivers: &[Receivers], wanted: &[Wanted], ou
         .map(|url| delivery::heartbeat(engine, url, &ended, outside));
     tokio::join!(
         rounds,
+        expiries,
         join_all(deliveries),
         join_all(heartbeats),
         Box::pin(traffic::run(engine, recorded, outside)),

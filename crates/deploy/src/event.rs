@@ -46,6 +46,8 @@ pub enum Event {
     Rolling { old: String, new: String, scales: Scales },
     /// Published addresses of a service that answer. Reported at the end of `up`.
     Published { service: String, addresses: Vec<String> },
+    /// The addresses and the expiry of a preview. Reported at the end of its `up`.
+    Preview(hoist_engine::previews::Preview),
     /// The command has finished.
     Finished {
         command: &'static str,

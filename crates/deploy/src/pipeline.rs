@@ -115,6 +115,9 @@ impl<'a> Run<'a> {
     pub(crate) fn finish(&mut self) -> BoxFuture<'_, Result<Outcome, DeployError>> {
         Box::pin(async move {
             let mut notes = Vec::from_iter(environments::note(&self.file));
+            if self.file.environment.preview.is_some() {
+                audit::mark_as_preview(&self.operator).await;
+            }
             let is_assumed = self.is_dry_run() && self.file.encrypted.assumed.is_some();
             if let Some(not_compared) = withheld::not_compared(&self.file).filter(|_| is_assumed) {
                 self.file = Arc::new(Box::pin(not_fetched::as_deployed(&self.file, &self.operator)).await?);

@@ -125,6 +125,24 @@ impl Session {
         })
     }
 
+    /// Returns a session on the same hosts for a variant of the project, whose further secrets it reads.
+    pub(crate) fn of_variant(&self, project: &Arc<Project>) -> Result<Session, DeployError> {
+        let pool = Pool {
+            hosts: self.pool.hosts.clone(),
+            engines: self.pool.engines.clone(),
+            nodes: self.pool.nodes.clone(),
+            failed: Vec::new(),
+            changed: 0,
+            tunnels: self.pool.tunnels.clone(),
+        };
+        let contents = Contents::clone(&self.contents).with_files(project)?;
+        Ok(Session {
+            builders: Arc::clone(&self.builders),
+            exact_images: self.exact_images.clone(),
+            ..Session::new(project, &self.operator, pool, self.builder.clone(), contents)?
+        })
+    }
+
     /// Also observes the images of these builders and of this change.
     pub(super) fn with_images(mut self, builders: Builders, intent: &Intent) -> Self {
         let exact = intent.exact_images().into_iter().flat_map(BTreeMap::values);

@@ -26,7 +26,9 @@ pub use api::{
 pub use bollard::models;
 pub use client_config::{context, context_store, credentials, logins};
 pub use copy::{host_path, local_files, transfer, volume_copy};
-pub use state::{acme, alerts, audit, backups, dns, jobs, labels, observation, observe, quorum, replicas};
+pub use state::{
+    acme, alerts, audit, backups, dns, jobs, labels, observation, observe, previews, quorum, replicas, stopped,
+};
 pub use transport::{in_memory, read_ahead, tls};
 #[doc(hidden)]
 pub use {api::routers, copy::cp_paths, copy::unpack, state::health};

@@ -91,6 +91,40 @@ pub fn dumps_of<'a>(project: &'a Project, name: &str) -> impl Iterator<Item = &'
     all.filter(move |dump| on_hosts(project, &dump.volume) == name && project.services.contains_key(&dump.service))
 }
 
+/// Returns the project with the job that reads the repository of `source`, in place of its own. Without `x-backup`, it
+/// also gets the commands that load the dumps.
+#[doc(hidden)]
+pub fn with_repository_of(project: &Project, source: &Project) -> Project {
+    let mut own = project.clone();
+    let Some((mut job, mut backup)) = source.services.get(jobs::BACKUP).cloned().zip(source.backup.clone()) else {
+        return own;
+    };
+    for reference in &mut job.secrets {
+        // The project may have another secret with the same key.
+        let key = format!("{}.{}", source.name, reference.source);
+        own.secrets.extend(
+            source
+                .secrets
+                .get(&reference.source)
+                .map(|found| (key.clone(), found.clone())),
+        );
+        reference.source = key;
+    }
+    own.services.insert(jobs::BACKUP.to_owned(), job);
+    for dump in &mut backup.dumps {
+        let key = source
+            .volumes
+            .iter()
+            .find(|(_, volume)| volume.name == dump.volume)
+            .map(|(key, _)| key);
+        if let Some(volume) = key.and_then(|key| project.volumes.get(key)) {
+            dump.volume.clone_from(&volume.name);
+        }
+    }
+    own.backup.get_or_insert(backup);
+    own
+}
+
 pub(crate) fn definition(project: &Project) -> Option<BackupDefinition> {
     let backup = project.backup.as_ref()?;
     let dumps = backup.dumps.iter().map(|dump| jobs::Dump {

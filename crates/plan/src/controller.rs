@@ -1,5 +1,5 @@
 //! Defines the Swarm service of the controller, which exists while it has a duty: a route with a CA,
-//! a scheduled job, DNS zones, or receivers of alerts or metrics.
+//! a scheduled job, a preview, DNS zones, or receivers of alerts or metrics.
 
 mod change;
 mod problems;
@@ -52,6 +52,8 @@ pub struct Duties {
     pub tokens: BTreeSet<String>,
     /// The same for those with DNS zones or an external account.
     pub zones: BTreeSet<String>,
+    /// The services of previews, each with its `x-pool.controller.image`.
+    pub previews: BTreeMap<String, Option<String>>,
 }
 
 impl Duties {
@@ -61,7 +63,7 @@ impl Duties {
             duties.add_receivers(&found.name, &found.labels);
         }
         for found in services {
-            duties.set_job(&found.name, Definition::of(found));
+            duties.set_service(&found.name, |key| found.labels.get(key));
         }
         duties
     }
@@ -74,11 +76,14 @@ impl Duties {
     }
 
     /// Replaces what a Swarm service asks of the controller.
-    fn set_job(&mut self, name: &str, definition: Option<Definition>) {
+    fn set_service<'a>(&mut self, name: &str, label: impl Fn(&str) -> Option<&'a String>) {
+        self.previews.remove(name);
+        self.previews
+            .extend(label(labels::PREVIEW).map(|_| (name.to_owned(), label(labels::CONTROLLER_IMAGE).cloned())));
         self.jobs.remove(name);
         self.with_concurrency.remove(name);
         self.backups.remove(name);
-        if let Some(own) = definition {
+        if let Some(own) = Definition::scheduled(label(labels::JOB)) {
             self.backups.extend(own.backup.map(|_| name.to_owned()));
             self.jobs.insert(name.to_owned(), own.controller_image);
             self.with_concurrency.extend(own.concurrency.map(|_| name.to_owned()));
@@ -94,7 +99,9 @@ impl Duties {
 
     /// Returns the storage format that the controller must know, if 3 is not enough.
     pub fn format(&self) -> Option<u32> {
-        if self.has_zones() {
+        if !self.previews.is_empty() {
+            Some(hoist_engine::previews::FORMAT)
+        } else if self.has_zones() {
             Some(hoist_engine::dns::FORMAT)
         } else if self.has_metrics() {
             Some(hoist_engine::alerts::WITH_METRICS)
@@ -114,7 +121,7 @@ impl Duties {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.jobs.is_empty() && self.receivers.is_empty()
+        self.jobs.is_empty() && self.receivers.is_empty() && self.previews.is_empty()
     }
 }
 
@@ -130,6 +137,7 @@ pub fn service(claims: &[Claim], duties: &Duties, nodes: &[ObservedNode]) -> Opt
         .jobs
         .values()
         .chain(duties.receivers.values())
+        .chain(duties.previews.values())
         .find_map(Option::as_deref));
     let mut spec = spec(&wanted, duties);
     if let Some(format) = duties.format() {

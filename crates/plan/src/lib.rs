@@ -26,6 +26,8 @@ pub mod placement;
 mod plan_builder;
 pub mod pre_start;
 pub mod preflight;
+#[doc(hidden)]
+pub mod previews;
 pub mod problem;
 mod queries;
 pub mod registry_mirror;
@@ -71,6 +73,8 @@ pub struct Plan {
     pub host_paths: Vec<host_paths::HostPath>,
     /// Records of volumes and paths that must be stored before the first step runs.
     pub data_records: Vec<hoist_engine::data_records::DataRecord>,
+    /// The record of a preview, which must be stored before those.
+    pub preview: Option<hoist_engine::previews::Preview>,
     /// The keys of volumes and paths that start empty. The pipeline gives their backups a new generation.
     pub starting_empty: BTreeSet<String>,
     /// The changes of Cinder volumes, as in [`Action::ChangeCloudVolumes`].
@@ -217,6 +221,18 @@ pub enum Action {
         /// Also reads the records that were right when they were last read.
         checks_all: bool,
         changes: Vec<ResourceChange>,
+    },
+    /// Fills new volumes and paths of a preview from the last snapshots of the project `from`.
+    RestoreData {
+        from: String,
+        /// As they are afterwards. Until then, their holders are incomplete.
+        records: Vec<hoist_engine::data_records::DataRecord>,
+    },
+    /// Removes all of a preview, if it has still expired when the step has its lock.
+    RemovePreview {
+        preview: hoist_engine::previews::Preview,
+        /// Otherwise a failure is a warning, because it does not concern the command's own project.
+        is_required: bool,
     },
     BuildImage {
         image: ImageName,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::{Action, Plan, ingress};
+use crate::{Action, Plan, Step, ingress};
 use hoist_engine::ImageName;
 use hoist_hosts::ResourceChange;
 
@@ -26,6 +26,7 @@ impl Action {
             Action::ActivateHost { .. } => Turn::Activations,
             Action::ChangeResource { .. } | Action::ChangeManagers { .. } => Turn::Hosts,
             Action::LabelHost { .. } | Action::RenewCertificates => Turn::Alone,
+            Action::RestoreData { .. } | Action::RemovePreview { .. } => Turn::Alone,
             _ if self.host().is_some() => Turn::Hosts,
             _ if self.resources().is_some() => Turn::Alone,
             _ => Turn::Engines,
@@ -118,6 +119,28 @@ impl Plan {
     /// Returns the images that the plan builds or provides.
     pub fn images(&self) -> BTreeSet<&ImageName> {
         self.steps.iter().filter_map(|step| step.action.image()).collect()
+    }
+
+    /// Returns the steps that provide an image and wait for no other step on the engines.
+    #[doc(hidden)]
+    pub fn first_images(&self) -> Plan {
+        let is_free = |step: &&Step| {
+            step.after
+                .iter()
+                .all(|before| self.steps[*before].action.turn() != Turn::Engines)
+        };
+        let first = self
+            .steps
+            .iter()
+            .filter(is_free)
+            .filter(|step| matches!(step.action, Action::ProvideImage { .. }));
+        let steps = first
+            .map(|step| Step::new(step.action.clone(), step.reason.clone()))
+            .collect();
+        Plan {
+            steps,
+            ..Plan::default()
+        }
     }
 
     /// Returns the number of changes. Each image and each container counts once, whatever the

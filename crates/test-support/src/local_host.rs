@@ -45,7 +45,7 @@ pub fn restore_package_mirror(container: &str) {
 
 impl LocalHost {
     /// Lists the existing local hosts of a pool by name, found by their labels.
-    pub(crate) fn of_pool(pool: &str, project: &str, keys: &Path) -> Vec<LocalHost> {
+    pub fn of_pool(pool: &str, project: &str, keys: &Path) -> Vec<LocalHost> {
         let label = format!("label=dev.hoist.pool={pool}");
         let format = "{{.ID}} {{.Label \"dev.hoist.host\"}} {{.Label \"dev.hoist.address\"}}";
         let filters = ["--filter", &label, "--filter", "label=dev.hoist.host"];

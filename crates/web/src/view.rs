@@ -62,7 +62,14 @@ pub(crate) fn pool(overview: &Overview, start: &str) -> Value {
         .iter()
         .enumerate()
         .map(|(index, (details, all))| project(details, all, index == 0));
+    let unattended = &overview.projects[0].observed.unattended;
+    let previews = unattended.previews.iter().map(|one| {
+        let [age, expiry] = one.ages(unattended.now);
+        let is_deployed = overview.projects.iter().any(|own| own.summary.project == one.project);
+        json!({"project": one.project, "urls": one.addresses, "age": age, "expiry": expiry, "is_deployed": is_deployed})
+    });
     json!({
+        "previews": Value::from_iter(previews),
         "name": overview.projects[0].summary.pool,
         "address": overview.projects[0].summary.address,
         "problems": problems(false),

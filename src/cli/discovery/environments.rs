@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use super::NAMES;
 use crate::cli::error::CliError;
-use hoist_compose::overlay::{is_name, siblings};
+use hoist_compose::overlay::{is_name, preview, siblings};
 
 /// Files such as `.env.example` stand for no environment.
 const NO_ENVIRONMENTS: [&str; 8] = [
@@ -48,6 +48,14 @@ impl Originals {
             && (!self.overlays(name).is_empty() || self.env_files.iter().any(|file| sibling(file, name).is_some()))
     }
 
+    /// Returns whether a file of the previews has `x-preview`. One that cannot be read counts, and fails later.
+    pub(super) fn has_previews(&self) -> bool {
+        let defines = |file: &PathBuf| {
+            std::fs::read(file).map_or(true, |text| preview::is_defined_in(&String::from_utf8_lossy(&text)))
+        };
+        self.overlays(preview::NAME).iter().any(defines)
+    }
+
     /// Lists the environments that have a file.
     pub fn environments(&self) -> Vec<String> {
         let folders = BTreeSet::from_iter(
@@ -70,8 +78,17 @@ impl Originals {
         words.into_iter().filter(|word| self.has(word)).collect()
     }
 
-    pub(super) fn check(&self, name: &str) -> Result<(), CliError> {
-        if self.has(name) {
+    /// `family`: the word in the names of its files.
+    pub(super) fn check(&self, name: &str, family: &str) -> Result<(), CliError> {
+        if name != family && self.has(name) {
+            return Err(CliError::Usage {
+                message: format!("`{name}` is the name of a preview, but has files of its own"),
+                hint: Some(
+                    "rename or remove them: all previews use the files with `preview` in their names".to_owned(),
+                ),
+            });
+        }
+        if is_name(name) && self.has(family) {
             return Ok(());
         }
         let first = self.compose_files.iter().take(1).chain(self.env_files.first());
@@ -84,6 +101,7 @@ impl Originals {
         let reason = match is_name(name) {
             false => "a name has lower-case letters, digits and dashes".to_owned(),
             true if NO_ENVIRONMENTS.contains(&name) => "files of that name have another purpose".to_owned(),
+            true if preview::is_in_family(name) => "there is no `compose.preview.yaml` with `x-preview`".to_owned(),
             true => format!("there is no {}", Vec::from_iter(files).join(" or ")),
         };
         let known = self.environments();

@@ -1,6 +1,6 @@
 //! Reads environment files that SOPS may have encrypted: with their values, or sealed with placeholders.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -13,6 +13,7 @@ use crate::cli::settings::Environment;
 use hoist_base::sops;
 use hoist_compose::dotenv::{self, Variables};
 use hoist_compose::model::Encrypted;
+use hoist_compose::overlay::preview;
 use hoist_compose::{Diagnostic, Project};
 
 /// The reader for one load. The default decrypts nothing.
@@ -25,6 +26,10 @@ pub(crate) struct EnvFiles {
     /// The variables that Compose's syntax reads otherwise than `sops exec-env`, with the values of the latter.
     ambiguous: RefCell<BTreeMap<(PathBuf, String), String>>,
     failure: RefCell<Option<CliError>>,
+    /// Whether only the files of previews are decrypted.
+    is_for_preview: Cell<bool>,
+    /// The other encrypted files, each with the names that it hides.
+    withheld: RefCell<BTreeMap<PathBuf, Vec<String>>>,
 }
 
 impl EnvFiles {
@@ -35,6 +40,27 @@ impl EnvFiles {
         }
     }
 
+    /// Makes the encrypted values of production count as unset.
+    pub fn withhold_from_preview(&self) {
+        self.is_for_preview.set(true);
+    }
+
+    /// Returns the files and variables that a preview lacks because of that.
+    pub fn withheld(&self, project: &Project, variables: &BTreeMap<String, String>) -> BTreeMap<PathBuf, Vec<String>> {
+        let is_given = |name: &String| {
+            project
+                .services
+                .values()
+                .any(|own| own.environment.get(name).is_some_and(Option::is_some))
+        };
+        let mut all = self.withheld.borrow().clone();
+        all.retain(|_, names| {
+            names.retain(|name| !variables.contains_key(name) && !is_given(name));
+            !names.is_empty()
+        });
+        all
+    }
+
     /// [`Self::check`] has the reason why a file cannot be decrypted.
     pub fn read(&self, path: &Path) -> io::Result<Vec<u8>> {
         let content = read_bytes(path)?;
@@ -42,6 +68,19 @@ impl EnvFiles {
             return Ok(content);
         };
         let encrypted = String::from_utf8_lossy(&content).into_owned();
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        if self.is_for_preview.get() && !name.contains(preview::NAME) {
+            let all = sealed(&encrypted, format);
+            let (hidden, plain): (Vec<_>, Vec<_>) = all
+                .split_inclusive('\n')
+                .partition(|line| line.contains(Encrypted::PLACEHOLDER));
+            let names = hidden
+                .iter()
+                .filter_map(|line| Some(line.split_once('=')?.0.to_owned()));
+            let names = names.filter(|own| own != Encrypted::ALL).collect();
+            self.withheld.borrow_mut().insert(path.to_owned(), names);
+            return Ok(plain.concat().into_bytes());
+        }
         let text = match &self.environment {
             None => sealed(&encrypted, format).into_bytes(),
             Some(_) if self.failure.borrow().is_some() => return Err(io::ErrorKind::InvalidData.into()),

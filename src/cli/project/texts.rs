@@ -143,6 +143,15 @@ impl ProjectTexts {
             let hint = format!("run `unset {name}` to deploy the value of the file");
             self.output.warning(&message, Some(&hint));
         }
+        for (file, names) in self.reader.withheld(project, self.variables()) {
+            let message = format!(
+                "a preview gets nothing encrypted from {}, and so lacks {}",
+                shown(&file),
+                names.join(", ")
+            );
+            let hint = "set them, also to nothing, in the file of the same name with `.preview` at its end";
+            self.output.warning(&message, Some(hint));
+        }
         for (file, name) in self.reader.misread(project) {
             let message = format!(
                 "`{name}` in {} gets another value than from `sops exec-env`: Compose's syntax applies to it",

@@ -239,6 +239,17 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
             };
             return step.action.resources().into_iter().flatten().map(line).collect();
         }
+        Action::RestoreData { from, records } => {
+            let line = |record: &hoist_engine::data_records::DataRecord| PlanLine {
+                hosts: record.holders.keys().cloned().collect(),
+                about: Some(format!("from the last backup of {from}")),
+                ..resource(Effect::Create, "restore_data", "restore", &record.key)
+            };
+            return records.iter().map(line).collect();
+        }
+        Action::RemovePreview { preview, .. } => {
+            resource(Effect::Remove, "remove_preview", "preview", &preview.project)
+        }
         Action::BuildImage { image: name, service } => PlanLine {
             service: Some(service.clone()),
             about: Some("build".to_owned()),

@@ -3,18 +3,16 @@
 mod certificates;
 mod cloud;
 mod hosts;
-mod name_servers;
 
 use std::collections::BTreeSet;
 
 use hoist_test_support::{Project, docker, inside, run_parts};
 
-use crate::shared::ca::Ca;
+use crate::shared::ca::{Ca, EXTERNAL_KEY};
 use crate::shared::expect::{assert_has, until};
+use crate::shared::name_servers::NameServers;
 use crate::shared::site::Site;
-use name_servers::NameServers;
 
-const EXTERNAL_KEY: &str = "c2VjcmV0LW9mLXRoZS1leHRlcm5hbC1hY2NvdW50LW9mLWFubg";
 const NAMES: &str = "shop.test, '*.shop.test', api.shop.test";
 
 struct Pool {
@@ -27,9 +25,8 @@ struct Pool {
 impl Pool {
     fn new(test: &str, count: u8, number: u8) -> Pool {
         let project = Project::new(env!("CARGO_BIN_EXE_hoist"), test).removed_at_end();
-        let ca = Ca::of_company(&project, number, EXTERNAL_KEY);
+        let ca = Ca::of_company(&project, number);
         let dns = NameServers::start(&project, &ca.address);
-        project.write("ca.key", EXTERNAL_KEY);
         let site = Site {
             app: crate::shared::app::start(&project, &ca),
             project,

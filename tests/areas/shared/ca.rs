@@ -14,6 +14,8 @@ use hyper_util::rt::TokioIo;
 use serde_json::json;
 use tokio::runtime::Runtime;
 
+pub const EXTERNAL_KEY: &str = "c2VjcmV0LW9mLXRoZS1leHRlcm5hbC1hY2NvdW50LW9mLWFubg";
+
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub enum Fault {
     #[default]
@@ -86,9 +88,10 @@ impl Ca {
         Ca::run(project, number, debian, lifetime, None)
     }
 
-    /// Starts one that requires the external account `ann` with this key, and leaves port 53 to the test.
-    pub fn of_company(project: &Project, number: u8, key: &str) -> Ca {
-        Ca::run(project, number, 13, 90 * 24 * 3600, Some(key))
+    /// Starts one that requires the external account `ann` with the key in `ca.key`, and leaves port 53 to the test.
+    pub fn of_company(project: &Project, number: u8) -> Ca {
+        project.write("ca.key", EXTERNAL_KEY);
+        Ca::run(project, number, 13, 90 * 24 * 3600, Some(EXTERNAL_KEY))
     }
 
     fn run(project: &Project, number: u8, debian: u8, lifetime: u32, external: Option<&str>) -> Ca {

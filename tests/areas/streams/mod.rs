@@ -1,51 +1,14 @@
 //! Keeps responses open while the routers are replaced.
 
-use std::path::PathBuf;
-use std::process::{Child, Command};
-
-use hoist_test_support::{LocalHost, inside, isolated, run};
+use hoist_test_support::{LocalHost, inside, run};
 
 use crate::shared::ca::Ca;
 use crate::shared::clients::Clients;
 use crate::shared::expect::{assert_has, until};
 use crate::shared::site::Site;
+use crate::shared::stream::Stream;
 
-struct Stream(Child, PathBuf);
-
-impl Stream {
-    fn open(site: &Site, host: &LocalHost, protocol: &str) -> Stream {
-        let file = site.project.path(&format!("stream-{}", fastrand::u64(..)));
-        let mut curl = isolated(Command::new("curl"));
-        curl.args([
-            "-sSNk",
-            "--max-time",
-            "1200",
-            "--noproxy",
-            "*",
-            protocol,
-            "--connect-to",
-            &format!("::{}:", host.address),
-        ]);
-        let child = curl
-            .arg("https://shop.test/stream")
-            .stdout(std::fs::File::create(&file).unwrap())
-            .spawn();
-        let stream = Stream(child.unwrap(), file);
-        until("the first part", 20, || stream.size() > 0);
-        stream
-    }
-
-    fn size(&self) -> u64 {
-        self.1.metadata().unwrap().len()
-    }
-}
-
-impl Drop for Stream {
-    fn drop(&mut self) {
-        self.0.kill().unwrap();
-        self.0.wait().unwrap();
-    }
-}
+const STREAM: &str = "https://shop.test/stream";
 
 /// Returns the containers, the newest first.
 fn routers(host: &LocalHost) -> Vec<String> {
@@ -78,7 +41,11 @@ fn streams_outlive(changes: usize, renews: bool) {
     site.up();
     site.until_valid("shop.test", 0);
     let clients = Clients::start(&site, None);
-    let mut streams = Vec::from_iter(hosts.iter().map(|host| Stream::open(&site, host, "--http1.1")));
+    let mut streams = Vec::from_iter(
+        hosts
+            .iter()
+            .map(|host| Stream::open(&site.project, host, STREAM, "--http1.1")),
+    );
     let of_blog = |words: &[&str]| {
         run(&mut project.command_of("blog", &[&["-f", "blog.yaml"], words].concat()))
             .succeeds()
@@ -95,7 +62,7 @@ services: {{web: {{image: busybox, init: true, command: [httpd, -f], x-ingress: 
             ),
         );
         of_blog(&["up"]);
-        streams.push(Stream::open(&site, &hosts[number % 3], "--http2"));
+        streams.push(Stream::open(&site.project, &hosts[number % 3], STREAM, "--http2"));
     }
     assert!(!of_blog(&["scale", "web=0"]).contains("hoist-ingress"));
     assert_has(&of_blog(&["down"]), &["former routers still have connections"]);
@@ -124,7 +91,10 @@ services: {{web: {{image: busybox, init: true, command: [httpd, -f], x-ingress: 
 
 fn unhealthy_router_is_replaced_despite_a_stream(site: &Site) {
     let host = &site.hosts[0];
-    let (_stream, router) = (Stream::open(site, host, "--http1.1"), routers(host).remove(0));
+    let (_stream, router) = (
+        Stream::open(&site.project, host, STREAM, "--http1.1"),
+        routers(host).remove(0),
+    );
     let process = &host.inspect("container", &router)["State"]["Pid"];
     inside(
         &host.id,

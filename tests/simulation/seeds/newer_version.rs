@@ -54,7 +54,7 @@ async fn store_lock(manager: &Engine) {
 }
 
 async fn raise_format(manager: &Engine) {
-    store(manager, "hoist-format", &[(labels::FORMAT, "12")], b"-").await;
+    store(manager, "hoist-format", &[(labels::FORMAT, "99")], b"-").await;
 }
 
 async fn run(pool: &VirtualPool, state: &Path, file: File, command: Command, waits_for_lock: bool) -> Outcome {
@@ -68,7 +68,7 @@ async fn run(pool: &VirtualPool, state: &Path, file: File, command: Command, wai
 }
 
 fn is_refused(outcome: &Outcome) -> bool {
-    matches!(&outcome.ending, Ending::Failed(error) if error.contains("to storage format 12"))
+    matches!(&outcome.ending, Ending::Failed(error) if error.contains("to storage format 99"))
 }
 
 fn changed_file() -> File {
@@ -197,7 +197,7 @@ fn no_command_changes_a_pool_with_a_newer_format() {
         let unlocked = pool.client("older").run(lock::unlock(&project, &operator)).await;
         unlocked.unwrap().unwrap_err();
         let Outcome { ending, warnings, .. } = run(pool, state, file, Command::Up, false).await;
-        assert!(ending == Ending::Succeeded && warnings[0].contains("to storage format 12"));
+        assert!(ending == Ending::Succeeded && warnings[0].contains("to storage format 99"));
         assert_eq!(pool.changes(), changes, "{}", pool.trace().join("\n"));
     });
 }
@@ -221,7 +221,7 @@ fn format_can_change_while_a_command_waits_for_the_lock() {
 #[test]
 fn state_directory_with_a_newer_format_is_refused() {
     on_pool(async |pool, _, state| {
-        std::fs::write(state.join("format"), "12\n").unwrap();
+        std::fs::write(state.join("format"), "99\n").unwrap();
         let outcome = run(pool, state, changed_file(), Command::Up, false).await;
         assert!(is_refused(&outcome), "{outcome:?}");
         assert_eq!(pool.changes(), 0);

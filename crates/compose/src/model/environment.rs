@@ -15,15 +15,35 @@ pub struct Environment {
     pub known: Vec<String>,
     /// Whether other projects use the shared pool, which then stays as it is. Only the pool can tell.
     pub is_guest: bool,
+    /// `Some` if it is a preview.
+    pub preview: Option<PreviewSettings>,
+}
+
+/// The settings of `x-preview`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PreviewSettings {
+    /// How long the preview lives after an `up`.
+    pub expires: std::time::Duration,
+    /// The most previews of the project on its pool.
+    pub limit: usize,
+    /// The environment whose backups fill new volumes.
+    pub data: Option<String>,
+    /// Whether the project's own file lets previews run on its pool.
+    pub may_share_pool: bool,
 }
 
 impl Environment {
-    /// The top-level key that keeps the first four fields in stored files.
+    /// The top-level key that keeps all but `known` and `is_guest` in stored files.
     pub(crate) const KEY: &str = "x-hoist-environment";
+
+    /// Returns whether its pool is not its alone.
+    pub fn may_be_guest(&self) -> bool {
+        self.shares_pool || self.preview.is_some()
+    }
 
     /// Returns whether it merely inherits a key of `x-pool` for a shared pool.
     pub fn inherits(&self, key: &str) -> bool {
-        self.shares_pool && self.states.iter().all(|own| own != key)
+        self.may_be_guest() && self.states.iter().all(|own| own != key)
     }
 }
 

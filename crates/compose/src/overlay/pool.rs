@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 
 use super::{Derivation, at, remove};
-use crate::tree::{Node, Value};
+use crate::tree::{Node, Put, Value};
 use crate::typed::read::entries;
 
 const NAME: &[&str] = &["x-pool", "name"];
 const PROVIDERS: [&str; 3] = ["local", "ssh", "openstack"];
-const ALERTS: [&str; 3] = ["notify", "heartbeat", "metrics"];
+pub(super) const ALERTS: [&str; 3] = ["notify", "heartbeat", "metrics"];
 
 impl Derivation<'_> {
-    fn of_base(&self, path: &[&str]) -> Option<&Node> {
+    pub(super) fn of_base(&self, path: &[&str]) -> Option<&Node> {
         at(self.base.as_ref()?, path)
     }
 
@@ -87,10 +87,18 @@ impl Derivation<'_> {
         };
         dropped.retain(|key| self.is_inherited(tree, &["x-pool", key]));
         let inherits_name = self.is_inherited(tree, NAME);
+        // All previews are on one pool, which cannot have the name of one of them.
+        if self.is_preview() && at(tree, NAME).is_none() {
+            let (place, name) = (tree.place.clone(), &self.base_name);
+            tree.set_default("x-pool", Value::map(Default::default()));
+            if let Some(pool) = tree.get_mut("x-pool").and_then(Node::as_map_mut) {
+                pool.put("name", Node::text(name, &place));
+            }
+        }
         let Some(pool) = tree.get_mut("x-pool") else { return };
         remove(pool, &dropped);
         if let Some(Value::Text(name)) = pool.get_mut("name").filter(|_| inherits_name).map(|own| &mut own.value) {
-            *name = format!("{name}-{}", self.overlay.name);
+            *name = format!("{name}-{}", self.family());
         }
     }
 }

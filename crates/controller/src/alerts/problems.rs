@@ -174,8 +174,21 @@ impl View {
 
     pub(super) fn findings(&self, wanted: &[Wanted], history: &History, now: i64) -> Vec<Finding> {
         let mut all = Vec::from_iter(self.hosts().map(|node| self.of_host(node, now)));
-        all.extend(self.services.iter().map(|service| self.of_service(service, now)));
-        all.extend(self.routes.iter().map(|route| self.of_route(route, history, now)));
+        // A branch that does not work is no reason to wake anyone.
+        let (previews, services): (Vec<_>, Vec<_>) =
+            (self.services.iter()).partition(|own| own.labels.contains_key(labels::PREVIEW));
+        let is_watched = |route: &&Route| {
+            previews
+                .iter()
+                .all(|own| own.labels.get(labels::PROJECT) != Some(&route.project))
+        };
+        all.extend(services.iter().map(|service| self.of_service(service, now)));
+        all.extend(
+            self.routes
+                .iter()
+                .filter(is_watched)
+                .map(|route| self.of_route(route, history, now)),
+        );
         all.extend(self.hosts().map(ObservedNode::host_name).map(|host| {
             let verdict = history.hosts.get(host).map(|own| verdicts::of_disk(own, now));
             Finding::of_figures("disk", host, &format!("the disk of host `{host}`"), verdict)

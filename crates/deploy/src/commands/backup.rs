@@ -2,6 +2,7 @@
 //! file, so a new pool can restore what a lost one has saved. Data reaches this machine only by `backup cp`.
 
 mod copying;
+mod filling;
 mod isolated;
 mod replacing;
 mod restoring;
@@ -14,6 +15,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+pub(super) use self::filling::fill;
 pub use self::restoring::write;
 use self::scratch::Scratch;
 pub use self::snapshots::{Snapshot, SnapshotChoice, newest};
@@ -21,7 +23,7 @@ pub use self::verifying::verify;
 #[doc(hidden)]
 pub use self::{
     copying::{SnapshotPart, copy_out},
-    replacing::{RestorePlan, replace},
+    replacing::{RestorePlan, replace, replace_from},
     swap::RestoredCopy,
 };
 use crate::error::{DeployError, UnattendedError};
@@ -126,11 +128,15 @@ async fn on_spare_host(session: &Session) -> Result<(Scratch<'_>, Observation), 
 
 async fn list_on_spare_host(session: &Session) -> Result<Vec<Snapshot>, DeployError> {
     let (scratch, observed) = on_spare_host(session).await?;
-    snapshots(&scratch, &observed).await
+    snapshots(&scratch, &observed, &session.project).await
 }
 
-async fn snapshots(scratch: &Scratch<'_>, observed: &Observation) -> Result<Vec<Snapshot>, DeployError> {
-    let project = &scratch.context.project;
+/// Lists those of `project`, which may be another one than that of the scratch's session.
+async fn snapshots(
+    scratch: &Scratch<'_>,
+    observed: &Observation,
+    project: &Project,
+) -> Result<Vec<Snapshot>, DeployError> {
     let (action, tag) = ("list the backups", jobs::tag("project", &project.name));
     let ended = scratch.run_script(&["hoist-list", &tag], Vec::new(), None).await?;
     if let (NO_REPOSITORY, Some(backup)) = (ended.code, &project.backup) {
@@ -157,5 +163,16 @@ async fn snapshots(scratch: &Scratch<'_>, observed: &Observation) -> Result<Vec<
             .filter_map(|one| Snapshot::read(one, observed.cluster.as_ref()?)),
     );
     all.sort_by_key(|one| one.time);
+    if project.name != scratch.context.project.name {
+        snapshots::adopt(&mut all, &project.pool.name);
+    }
     Ok(all)
+}
+
+/// Says what the data of another environment brings along.
+fn note_source(session: &Session, source: &Project) {
+    let name = &source.name;
+    session.note(format!(
+        "the data comes from `{name}`: a restored database keeps the passwords that it has there"
+    ));
 }

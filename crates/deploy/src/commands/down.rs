@@ -1,6 +1,7 @@
 //! Runs `down`: removes services and networks and, on request, volumes and hosts.
 
 mod images;
+mod preview;
 mod question;
 
 use std::collections::BTreeSet;
@@ -9,7 +10,6 @@ use std::time::Instant;
 
 pub use images::RemovedImages;
 
-use super::history;
 use super::manage_hosts::finished;
 use crate::data;
 use crate::error::DeployError;
@@ -22,8 +22,8 @@ use crate::pipeline::planner::{Change, Description, Observes, Planner, Planning}
 use crate::pipeline::{Command, Outcome, Planned, Run};
 use crate::pool::{self, ports};
 use crate::session::Session;
-use crate::state::command_text;
-use crate::state::revisions::Revisions;
+use crate::state::revisions::{self, Revisions};
+use crate::state::{audit, command_text};
 use crate::steps::{bind_copies, hooks, resources};
 use futures_util::future::BoxFuture;
 use hoist_compose::Project;
@@ -58,7 +58,7 @@ pub fn down(
     options: DownOptions,
 ) -> BoxFuture<'_, Result<(), DeployError>> {
     Box::pin(async move {
-        let options = without_shared_hosts(&project, operator, &options);
+        let options = for_environment(&project, operator, &options);
         let flags = [
             ("--volumes", options.what.volumes),
             ("--remove-orphans", options.what.remove_orphans),
@@ -75,7 +75,7 @@ pub fn down(
     })
 }
 
-fn without_shared_hosts(project: &Project, operator: &Operator, options: &DownOptions) -> DownOptions {
+fn for_environment(project: &Project, operator: &Operator, options: &DownOptions) -> DownOptions {
     let environment = &project.environment;
     if options.hosts && environment.shares_pool {
         let message = format!(
@@ -86,10 +86,27 @@ fn without_shared_hosts(project: &Project, operator: &Operator, options: &DownOp
             .events
             .warn_with(message, "`hoist hosts down` removes them once no project runs there");
     }
-    DownOptions {
-        hosts: options.hosts && !environment.shares_pool,
-        ..options.clone()
+    let mut options = options.clone();
+    options.hosts &= !environment.shares_pool;
+    // The branch that had further services may be gone.
+    if environment.preview.is_some() && options.what.volumes && options.what.services.is_empty() {
+        (options.what.whole, options.what.remove_orphans) = (true, true);
     }
+    options
+}
+
+/// Removes all of a project if it is a preview that has expired, and returns whether it was one.
+pub(super) async fn of_expired(project: &Arc<Project>, operator: &Operator) -> Result<bool, DeployError> {
+    let mut options = DownOptions::default();
+    (options.what.volumes, options.what.whole, options.what.remove_orphans) = (true, true, true);
+    let planner = preview::IfExpired::new(Down::new(project, &options));
+    let command = Command::new(project, operator, None, "down --expired");
+    let work = async |lock: &Lock, operator: &Operator| {
+        audit::mark_as_preview(operator).await;
+        Command { operator, ..command }.change_under(lock, &planner).await
+    };
+    lock::while_holding(&project.name, operator, command.words, work).await?;
+    Ok(planner.has_begun())
 }
 
 /// The hosts go after the pipeline, whose last stages need the cluster.
@@ -133,7 +150,7 @@ pub fn plan<'a>(
     options: &'a DownOptions,
 ) -> BoxFuture<'a, Result<Plan, DeployError>> {
     Box::pin(async move {
-        let options = &without_shared_hosts(project, operator, options);
+        let options = &for_environment(project, operator, options);
         let planner = Down::new(project, options);
         let mut run = Run::new(
             Command::new(&Arc::new(project.clone()), operator, None, ""),
@@ -189,7 +206,7 @@ impl Planner for Down<'_> {
             // Without a Compose file, the last revision defines the services and the order in which
             // they stop.
             let applied = match options.what.whole && project.services.is_empty() {
-                true => history::last_applied(project, operator, pool).await,
+                true => revisions::last_applied(project, operator, &pool.engines).await,
                 false => None,
             };
             let applied = applied.as_ref().unwrap_or(project);
@@ -230,6 +247,15 @@ impl Planner for Down<'_> {
                     &losses,
                 ))
                 .await?;
+            }
+            if session.is_dry_run
+                && is_complete
+                && options.what.volumes
+                && observed.unattended.preview(&project.name).is_some()
+            {
+                plan.notes.push(Note::of(
+                    "the preview goes with its files and its built images".to_owned(),
+                ));
             }
             let changes = Vec::from_iter(volumes.into_iter().map(|(change, _)| change));
             // Hosts that are deleted give up their Cinder volumes also if they do not answer.
@@ -295,7 +321,10 @@ impl<'a> Down<'a> {
         is_complete: bool,
     ) -> Result<usize, DeployError> {
         let (project, options, operator, pool) = (self.project, self.options, &session.operator, &session.pool);
-        if is_complete {
+        let ends_preview = is_complete && options.what.volumes && observed.unattended.preview(&project.name).is_some();
+        if ends_preview {
+            preview::remove_files(session, observed).await?;
+        } else if is_complete {
             let is_deleted = |host: &&Host| {
                 options.hosts && host.provider != ProviderKind::Ssh && project.hosts.contains_key(&host.group)
             };
@@ -315,6 +344,9 @@ impl<'a> Down<'a> {
         if is_complete {
             // The revisions are of no use without the configs and secrets that they refer to.
             Revisions::of(&project.name, operator, &pool.engines).forget().await?;
+        }
+        if ends_preview {
+            return Ok(images + Box::pin(preview::forget(session, observed)).await?);
         }
         Ok(images)
     }

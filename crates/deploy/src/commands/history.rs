@@ -374,12 +374,6 @@ fn differences(project: &str, old: Side<'_>, new: Side<'_>) -> Result<Vec<DiffSe
     revision::differences(old, new).map_err(|reason| DeployError::content("revision", project, reason))
 }
 
-/// Returns the project as it was last deployed, if that revision exists and can be read.
-pub(crate) async fn last_applied(project: &Project, operator: &Operator, pool: &Pool) -> Option<Project> {
-    let kept = Revisions::of(&project.name, operator, &pool.engines).all().await;
-    revisions::load(project, kept.logged()?.last()?).logged()
-}
-
 /// Makes configs and secrets refer to the existing objects in the cluster, which still have the
 /// contents of the revision. This works only for those that no container uses, because containers
 /// get their contents from files.

@@ -20,7 +20,7 @@ use crate::pool::ports;
 use crate::pool::{self, Pool};
 use crate::session::{Session, until_hosts_answer};
 use crate::state::command_text;
-use crate::state::revisions::Revisions;
+use crate::state::revisions::{self, Revisions};
 use crate::step_context::StepContext;
 use crate::steps::{ingress, previous_containers, previous_version};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
@@ -168,7 +168,7 @@ impl Deciding<'_> {
         }
         // Without the file, the last revision has the version of a complete upgrade.
         let last = if session.project.services.is_empty() && !chosen.is_empty() {
-            history::last_applied(&session.project, &session.operator, &session.pool).await
+            revisions::last_applied(&session.project, &session.operator, &session.pool.engines).await
         } else {
             None
         };

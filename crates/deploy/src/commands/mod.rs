@@ -31,6 +31,8 @@ pub mod one_off;
 pub mod patch_hosts;
 pub mod pki;
 pub mod plan_up;
+#[doc(hidden)]
+pub mod previews;
 pub mod projects;
 #[doc(hidden)]
 pub mod promote;

@@ -11,6 +11,7 @@ use futures_util::future::{BoxFuture, join_all};
 pub use self::load::{HostLoad, LoadMeter};
 pub use self::replicas::{LiveReplica, ReplicaCondition};
 use crate::commands::lists::HostStatus;
+use crate::commands::projects::without_file;
 use crate::commands::status::{self, Details};
 use crate::commands::traffic;
 use crate::error::DeployError;
@@ -217,16 +218,6 @@ fn for_other_project(mut problem: Problem, name: &str) -> Problem {
         _ => problem.cause += "; run the command in the folder of that project, with its `--env` if it has one",
     }
     problem
-}
-
-/// Returns a project of the same pool that is known only by its name.
-fn without_file(name: &str, member: &Project) -> Project {
-    Project {
-        name: name.to_owned(),
-        services: Default::default(),
-        volumes: Default::default(),
-        ..member.clone()
-    }
 }
 
 fn hosts(own: &Details) -> Vec<HostStatus> {

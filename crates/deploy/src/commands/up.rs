@@ -6,7 +6,9 @@ use std::sync::Arc;
 
 use futures_util::future::LocalBoxFuture;
 
+use super::previews;
 use crate::error::DeployError;
+use crate::event::Event;
 use crate::hosts::make_ready::HostOptions;
 use crate::operator::Operator;
 use crate::pipeline::planner::{Change, Description, HostUse, Planner, Planning, Reads};
@@ -122,7 +124,11 @@ impl<'a> FromFile<'a> {
 
     pub(super) fn change(&self, session: &'a Session, observed: &Observation) -> Result<Change<'a>, DeployError> {
         let (project, intent) = (&*session.project, self.intent);
-        let mut planned = Planned::new(session.plan(observed, intent)?, ());
+        let plan = match &project.environment.preview {
+            Some(settings) => previews::plan_up(session, settings, observed, intent)?,
+            None => session.plan(observed, intent)?,
+        };
+        let mut planned = Planned::new(plan, ());
         planned.outages = outages::of_updates(observed, &planned.plan);
         let slow = outages::of_slow_stops(project, observed, &planned.plan);
         planned.outages.extend(slow);
@@ -131,8 +137,13 @@ impl<'a> FromFile<'a> {
             planned.taken.clone_from(&planned.covered);
         }
         planned.revision = Some(self.words.to_owned());
+        let preview = planned.plan.preview.clone();
         Ok(Change {
+            command_step: Some(previews::run_step),
             report: Some(Box::new(move |observed, changes| {
+                preview
+                    .iter()
+                    .for_each(|own| session.operator.events.emit(Event::Preview(own.clone())));
                 report(session, observed, intent, changes)
             })),
             ..planned.into()

@@ -103,7 +103,9 @@ impl UnattendedError {
             }
             Self::NotReplaced { .. } => "correct that, and run the same command again; no data is lost".to_owned(),
             Self::OtherSwap { volume, id } => {
-                format!("first run `hoist backup restore {volume} --replace --snapshot {id}`")
+                format!(
+                    "first run `hoist backup restore {volume} --replace --snapshot {id}`, with `--from` if it had that"
+                )
             }
             Self::NotInSnapshot { id, .. } => format!(
                 "paths start at the top of the volume; `hoist run --rm hoist-backup ls {id}:/backup/data` lists them"

@@ -17,6 +17,7 @@ pub(crate) struct AuditedCommand {
     /// Whether the command is known to change something.
     pub changes: bool,
     pub started: bool,
+    pub of_preview: bool,
     pub chain: Option<AuditChain>,
     /// Connections to the engines, kept open for the last record.
     pub tunnels: Vec<Arc<Tunnel>>,

@@ -17,7 +17,7 @@ use hoist_engine::{Observation, labels};
 use hoist_plan::data::siblings::{self, Usage};
 use hoist_plan::ingress::ClaimedRoute;
 use hoist_plan::preflight::sibling_ports;
-use hoist_plan::{Intent, Note};
+use hoist_plan::{Intent, Note, Plan};
 
 const CHANGE_HOSTS: &str = "an environment leaves the hosts of a shared pool alone; `hoist hosts up` changes them";
 
@@ -27,7 +27,7 @@ impl Run<'_> {
         let (project, events) = (&*self.file, &self.operator.events);
         let Some((survey, intent)) = survey
             .zip(self.description.intent)
-            .filter(|_| project.environment.shares_pool)
+            .filter(|_| project.environment.may_be_guest())
         else {
             return Ok(None);
         };
@@ -43,10 +43,12 @@ impl Run<'_> {
             manager.configs(&[labels::REVISION]),
             manager.data_records(None)
         )?;
-        let mut users = (services.iter().filter_map(|own| own.labels.get(labels::PROJECT)))
+        let users = (services.iter().filter_map(|own| own.labels.get(labels::PROJECT)))
             .chain(revisions.iter().filter_map(|own| own.labels.get(labels::REVISION)))
             .chain(records.iter().map(|own| &own.project));
-        if users.all(|name| *name == project.name) {
+        let users = BTreeSet::from_iter(users);
+        check_not_production(project, &users)?;
+        if users.iter().all(|name| **name == project.name) {
             return Ok(None);
         }
         if matches!(self.description.hosts, HostUse::AsInFile(_)) && !survey.is_settled(true) {
@@ -57,6 +59,47 @@ impl Run<'_> {
         }
         Ok(Some(Arc::new(guest(project, &services))))
     }
+}
+
+/// The loader cannot tell where production runs if it is an environment too, or gets its pool from a variable.
+fn check_not_production(project: &Project, users: &BTreeSet<&String>) -> Result<(), DeployError> {
+    let (base, pool) = (&project.environment.base, &project.pool.name);
+    let is_guarded = project
+        .environment
+        .preview
+        .as_ref()
+        .is_some_and(|own| !own.may_share_pool);
+    match [base.clone(), format!("{base}-production")]
+        .iter()
+        .find(|name| is_guarded && users.contains(name))
+    {
+        None => Ok(()),
+        Some(name) => Err(DeployError::Environment {
+            message: format!("a preview would be root on pool `{pool}`, which has project `{name}`"),
+            hint: "give the previews other hosts, or add `x-preview: {share_pool: true}` to the project's own file"
+                .to_owned(),
+        }),
+    }
+}
+
+/// Fails if a command would deploy a preview that cannot expire, or another project under the record of one.
+pub(super) fn check_preview(project: &Project, observed: &Observation, plan: &Plan) -> Result<(), DeployError> {
+    let (name, record) = (
+        &project.name,
+        plan.preview.as_ref().or(observed.unattended.preview(&project.name)),
+    );
+    let (message, hint) = match (&project.environment.preview, record) {
+        (Some(_), None) => (
+            format!("the preview `{name}` does not exist"),
+            "run `hoist up` first".to_owned(),
+        ),
+        (None, Some(_)) => (
+            format!("project `{name}` is a preview, and goes with all its data when it expires"),
+            "use another name, or first remove it with its data: `hoist down --volumes --remove-orphans`".to_owned(),
+        ),
+        _ => return Ok(()),
+    };
+    Err(DeployError::Environment { message, hint })
 }
 
 /// Routes and jobs carry some settings of the pool. Those of a guest carry none that the pool lacks.

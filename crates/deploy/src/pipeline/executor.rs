@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::planner::CommandStep;
 use super::{port_rules, volume_changes};
 use crate::error::DeployError;
 use crate::hosts::cloud_volumes::removal;
@@ -29,6 +30,7 @@ pub(super) struct ServiceSteps<'a> {
     /// `None` if the planner runs the steps on the engines.
     pub plan: Option<&'a Plan>,
     pub context: StepContext,
+    pub command_step: Option<CommandStep>,
     pub kills: (Vec<&'a ObservedContainer>, Option<Duration>),
     /// A name of the file does not lead to the pool.
     pub failed_records: Option<HostError>,
@@ -36,9 +38,14 @@ pub(super) struct ServiceSteps<'a> {
 
 /// Returns the number of changes. Ends at the first turn that fails.
 pub(super) async fn run(held: &Held, steps: &[Step], mut target: Target<'_, '_>) -> Result<usize, DeployError> {
-    let mut changes = 0;
+    let (mut changes, mut rest) = (0, steps);
     for turn in steps.chunk_by(|one, next| one.action.turn() == next.action.turn() && one.action.turn() != Turn::Alone)
     {
+        // One call runs all steps on the engines, so it waits for the other steps among them.
+        rest = &rest[turn.len()..];
+        if [turn, rest].map(|own| own.iter().any(|step| step.action.turn() == Turn::Engines)) == [true; 2] {
+            continue;
+        }
         changes += match (&turn[0].action, &mut target) {
             (Action::RenewCertificates, Target::Hosts(on)) => trust::renew(held, on.survey, on.operator).await,
             (_, Target::Hosts(on)) => Box::pin(on.run(held, turn)).await.map(|()| 0)?,
@@ -54,6 +61,7 @@ impl ServiceSteps<'_> {
         let (project, operator, pool) = (&*session.project, &session.operator, &session.pool);
         let survey = || session.survey.as_ref().expect("only a pool has such steps");
         let handover = || Handover::of(held, operator, &survey().providers, pool);
+        let command_step = |action| self.command_step.expect("its planner says how it runs")(held, session, action);
         let hosts = Vec::from_iter(turn.iter().filter_map(|step| step.action.host()));
         match &turn[0].action {
             Action::DrainHost { .. } => on_request::drain(handover(), &pool.hosts, &hosts).await,
@@ -69,6 +77,13 @@ impl ServiceSteps<'_> {
             Action::ChangeCloudVolumes { changes } => volume_changes::apply(held, session, changes).await,
             Action::RemoveCloudVolumes { changes } => {
                 removal::run(held, project, operator, &pool.engines, changes).await
+            }
+            action @ Action::RemovePreview { .. } => command_step(action).await,
+            action @ Action::RestoreData { .. } => {
+                // Images need no data, so their own steps later find them on the hosts.
+                let images = self.plan.map(Plan::first_images).unwrap_or_default();
+                let (restored, sent) = tokio::join!(command_step(action), execute::run(held, &images, &self.context));
+                sent.and(restored)
             }
             Action::SettleBalancer { applies_file, .. } => handover().settle_balancer(*applies_file).await,
             Action::SettleRecords { checks_all, .. } => {

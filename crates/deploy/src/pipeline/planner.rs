@@ -20,7 +20,7 @@ use hoist_compose::Project;
 use hoist_engine::Observation;
 use hoist_engine::observation::ObservedContainer;
 use hoist_plan::operations::draining::Draining;
-use hoist_plan::{Intent, Plan};
+use hoist_plan::{Action, Intent, Plan};
 
 /// The part of a command that the pipeline does not know.
 pub(crate) trait Planner: Sync {
@@ -208,6 +208,9 @@ pub(super) fn typed<S: Any>(sequence: Sequence) -> S {
 }
 
 type Work<'a> = dyn FnOnce(&'a Held, Sequence) -> BoxFuture<'a, Result<usize, DeployError>> + Send + Sync + 'a;
+/// Runs a step that needs the work of other commands, and returns the number of changes.
+pub(crate) type CommandStep =
+    for<'a> fn(&'a Held, &'a Session, &'a Action) -> BoxFuture<'a, Result<usize, DeployError>>;
 type Report<'a> = dyn Fn(&Observation, usize) -> Result<(), DeployError> + Send + Sync + 'a;
 
 /// The answer of a planner.
@@ -215,6 +218,8 @@ pub(crate) struct Change<'a> {
     pub planned: Planned<Sequence>,
     /// Runs the sequence after the steps on the engines, and returns the number of changes.
     pub work: Option<Box<Work<'a>>>,
+    /// Runs the steps of previews.
+    pub command_step: Option<CommandStep>,
     /// Only for a [`super::Planner`] from outside, whose `work` includes those steps.
     pub runs_own_steps: bool,
     /// Kills these replicas if a step has waited this long for them to stop.
@@ -228,6 +233,7 @@ impl<S: Any + Send + Sync> From<Planned<S>> for Change<'_> {
         Change {
             planned: planned.map(|sequence| Box::new(sequence) as Sequence),
             work: None,
+            command_step: None,
             runs_own_steps: false,
             kills: Default::default(),
             report: None,
@@ -306,6 +312,7 @@ impl<S> Planned<S> {
     }
 
     pub(super) fn changes_nothing(&self) -> bool {
-        self.plan.steps.is_empty() && self.plan.data_records.is_empty() && self.services.is_empty()
+        let has_records = !self.plan.data_records.is_empty() || self.plan.preview.is_some();
+        self.plan.steps.is_empty() && !has_records && self.services.is_empty()
     }
 }

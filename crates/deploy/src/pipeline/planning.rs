@@ -63,6 +63,9 @@ impl<'a> Run<'a> {
         let planning = self.planner.plan(session, observed);
         let mut change = session.operator.events.phase("plan", planning).await?;
         let (planned, applies_file) = (&mut change.planned, self.host_options().is_some());
+        if self.description.intent.is_some() {
+            environments::check_preview(&session.project, observed, &planned.plan)?;
+        }
         // A command without the lock may see the work of one that still runs.
         let changes_definitions = self.description.changes_definitions && self.description.locking.covers_project();
         if changes_definitions {

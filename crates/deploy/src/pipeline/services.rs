@@ -46,6 +46,7 @@ impl<'a> Run<'a> {
             observed,
             plan: Some(plan).filter(|_| !change.runs_own_steps),
             context,
+            command_step: change.command_step,
             kills: change.kills.clone(),
             failed_records: None,
         };

@@ -61,6 +61,7 @@ pub(crate) async fn recorded_if_changing<T>(
         text: command.to_owned(),
         changes: false,
         started: false,
+        of_preview: false,
         chain: None,
         tunnels: Vec::new(),
     });
@@ -91,6 +92,7 @@ pub(crate) async fn record_access(project: &Project, operator: &Operator, engine
         text,
         changes: true,
         started: false,
+        of_preview: project.environment.preview.is_some(),
         chain: manager.map(|manager| AuditChain::new(manager, &operator.state, pool)),
         tunnels: Vec::new(),
     };
@@ -103,6 +105,17 @@ pub(crate) async fn begin(operator: &Operator) {
         command.changes = true;
         command.write_start(operator).await;
     }
+}
+
+/// Keeps the controller from announcing the running command.
+pub(crate) async fn mark_as_preview(operator: &Operator) {
+    operator
+        .audit
+        .0
+        .lock()
+        .await
+        .iter_mut()
+        .for_each(|command| command.of_preview = true);
 }
 
 /// Returns the text of the running command, such as `hosts up`.
@@ -157,6 +170,7 @@ impl AuditedCommand {
             command: self.text.clone(),
             result: result.to_owned(),
             reason,
+            of_preview: self.of_preview,
             ..AuditRecord::default()
         };
         let limit = if operator.interrupt.is_cancelled() {

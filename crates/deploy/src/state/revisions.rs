@@ -21,7 +21,8 @@ pub use load::{check_files, load};
 
 use crate::error::DeployError;
 use crate::operator::Operator;
-use hoist_engine::error::unless_missing;
+use hoist_compose::Project;
+use hoist_engine::error::{Logged, unless_missing};
 use hoist_engine::objects::{VersionedConfig, object_name};
 use hoist_engine::{Engine, EngineError, Engines, Observation, labels};
 use hoist_plan::operations::revision::{Applied, AppliedService, Obsolete, Revision};
@@ -230,6 +231,12 @@ impl Revisions {
         }
         Ok(())
     }
+}
+
+/// Returns the project as it was last deployed, if that revision exists and can be read.
+pub(crate) async fn last_applied(project: &Project, operator: &Operator, engines: &Engines) -> Option<Project> {
+    let kept = Revisions::of(&project.name, operator, engines).all().await;
+    load(project, kept.logged()?.last()?).logged()
 }
 
 fn read(name: &str, content: &[u8]) -> Result<Revision, DeployError> {

@@ -118,7 +118,9 @@ pub(crate) async fn settle(
     let Some(records) = records.filter(|own| !own.operator.interrupt.is_cancelled()) else {
         return Ok((0, None));
     };
-    let (operator, is_strict) = (records.operator, checks_all && !project.notify.zones.is_empty());
+    // A preview counts on the zones of its pool.
+    let (operator, is_preview) = (records.operator, project.environment.preview.is_some());
+    let is_strict = checks_all && (is_preview || !project.notify.zones.is_empty());
     let found = match Box::pin(records.follow(checks_all)).await {
         Err(Failure::Other(error)) if is_strict => return Ok((0, Some(error))),
         Err(Failure::Other(error)) => {
@@ -136,7 +138,7 @@ pub(crate) async fn settle(
         is_strict
             && !found.is_settled(name)
             && routes.any(|own| own.hosts.contains(name) || own.options.redirect_from.contains(name))
-            && project.notify.zones.iter().any(|zone| is_within(name, &zone.name))
+            && (is_preview || project.notify.zones.iter().any(|zone| is_within(name, &zone.name)))
     };
     warn(operator, problems(&found, |name| !fails(name)));
     Ok((done.into_inner(), problems(&found, fails)))

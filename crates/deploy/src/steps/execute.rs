@@ -17,8 +17,10 @@ use super::{containers, dependencies, host_paths, images, ingress, networks, rep
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::{ContainerProgress, Event, ImageProgress, ResourceKind, ResourceProgress, ServiceProgress};
 use crate::lock::held::Held;
+use crate::state::format;
 use crate::step_context::StepContext;
 use crate::steps::bind_copies;
+use hoist_engine::previews;
 use hoist_plan::resources::project_files;
 use hoist_plan::{Action, ObjectKind, Plan, Step, Turn};
 
@@ -64,6 +66,10 @@ pub(crate) fn announce(plan: &Plan, context: &StepContext) {
 /// Announces a plan, and provides the paths and records that its first step needs.
 pub(crate) async fn begin(_: &Held, plan: &Plan, context: &StepContext) -> Result<(), DeployError> {
     announce(plan, context);
+    if let Some(preview) = &plan.preview {
+        format::raise(context.manager()?, previews::FORMAT).await?;
+        context.manager()?.store_preview(preview).await?;
+    }
     host_paths::prepare(plan, context).await?;
     for record in &plan.data_records {
         context.manager()?.store_data_record(record).await?;

@@ -15,6 +15,8 @@ pub(crate) mod private;
 pub mod promotion;
 pub mod pruning;
 
+use std::collections::BTreeMap;
+
 use futures_util::future::{join_all, try_join_all};
 
 use crate::builders::inputs;
@@ -204,7 +206,14 @@ pub(crate) async fn send(
     let arrived = transfer_with(builder, &targets, &name, &context.transfer_options(), report_progress).await?;
     context.check_interrupt()?;
     let arrived = arrived.into_iter().map(|(host, outcome)| Ok((host, outcome?)));
-    let arrived = arrived.collect::<Result<_, EngineError>>()?;
+    let arrived: BTreeMap<String, String> = arrived.collect::<Result<_, EngineError>>()?;
+    if context.project.environment.preview.is_some() && !image.is_id() {
+        // The removal of a preview finds the builds of all its pushes by these marks.
+        for (host, there) in targets.iter().filter_map(|host| Some((host, arrived.get(&host.name)?))) {
+            host.tag(there, &own_names::mark(&context.project.name, image, there))
+                .await?;
+        }
+    }
     let reference = aliases::reference(&context.engines, &alias, id, &arrived).await?;
     report_provided(context, image, hosts);
     remember(context, image, reference);

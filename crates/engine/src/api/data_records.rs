@@ -73,24 +73,11 @@ impl Engine {
 
     /// Creates or replaces a record.
     pub async fn store_data_record(&self, record: &DataRecord) -> Result<(), EngineError> {
-        let (name, text) = (record.config_name(), serde_json::json!(record).to_string());
         let all = BTreeMap::from([
             (labels::DATA.to_owned(), record.project.clone()),
-            (labels::DATA_RECORD.to_owned(), text.clone()),
+            (labels::DATA_RECORD.to_owned(), serde_json::json!(record).to_string()),
         ]);
-        let mut retries = 0..3;
-        loop {
-            let stored = match self.versioned_config(&name).await? {
-                Some(found) if found.labels.get(labels::DATA_RECORD) == Some(&text) => Ok(()),
-                Some(found) => self.relabel_config(&found, &all).await,
-                None => self.create_config(&name, &all, b"see the labels").await.map(drop),
-            };
-            match stored {
-                // A call whose answer was lost is repeated, and then meets its own change.
-                Err(error) if (error.is_conflict() || error.is_out_of_sequence()) && retries.next().is_some() => {}
-                other => return other,
-            }
-        }
+        self.store_labels(&record.config_name(), &all).await
     }
 
     /// Removes a record if it exists.

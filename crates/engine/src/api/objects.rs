@@ -179,6 +179,24 @@ impl Engine {
         }
     }
 
+    /// Creates a config that has only these labels, or replaces its labels.
+    pub(crate) async fn store_labels(&self, name: &str, all: &BTreeMap<String, String>) -> Result<(), EngineError> {
+        let has_all = |found: &VersionedConfig| all.iter().all(|(key, value)| found.labels.get(key) == Some(value));
+        let mut retries = 0..3;
+        loop {
+            let stored = match self.versioned_config(name).await? {
+                Some(found) if has_all(&found) => Ok(()),
+                Some(found) => self.relabel_config(&found, all).await,
+                None => self.create_config(name, all, b"see the labels").await.map(drop),
+            };
+            match stored {
+                // A call whose answer was lost is repeated, and then meets its own change.
+                Err(error) if (error.is_conflict() || error.is_out_of_sequence()) && retries.next().is_some() => {}
+                other => return other,
+            }
+        }
+    }
+
     /// Returns the content of a config, by id or name; `None` if it does not exist.
     pub async fn config_content(&self, config: &str) -> Result<Option<Vec<u8>>, EngineError> {
         Ok(self.versioned_config(config).await?.map(|found| found.content()))

@@ -187,8 +187,12 @@ pub const ZONES: &str = "dev.hoist.zones";
 pub const DNS: &str = "dev.hoist.dns";
 /// On a config: a [page](crate::traffic::pages) of the history. On a router: it counts requests.
 pub const TRAFFIC: &str = "dev.hoist.traffic-1";
-/// On a secret with receivers: `x-pool.controller.image`.
+/// On a secret with receivers, and next to [`PREVIEW`]: `x-pool.controller.image`.
 pub const CONTROLLER_IMAGE: &str = "dev.hoist.controller-image";
+/// On each Swarm service of a preview. The controller stops no other.
+pub const PREVIEW: &str = "dev.hoist.preview";
+/// On a config: a [`Preview`](crate::previews::Preview) in format 1, as JSON.
+pub const PREVIEW_RECORD: &str = "dev.hoist.preview-1";
 /// On a config: the pool's [`Alerts`](crate::alerts::Alerts).
 pub const ALERTS: &str = "dev.hoist.alerts";
 /// On a container, network or volume that a backup needs only for a time: its purpose.

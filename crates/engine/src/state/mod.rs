@@ -11,6 +11,8 @@ pub mod jobs;
 pub mod labels;
 pub mod observation;
 pub mod observe;
+pub mod previews;
 pub mod quorum;
 pub mod replicas;
 mod shared;
+pub mod stopped;

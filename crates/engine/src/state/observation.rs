@@ -179,6 +179,15 @@ pub struct Unattended {
     pub alerts: super::alerts::Alerts,
     /// Empty if the pool has never had `x-pool.dns`.
     pub dns: super::dns::Dns,
+    /// Those of all projects.
+    pub previews: Vec<super::previews::Preview>,
+}
+
+impl Unattended {
+    /// Returns the record of a project that is a preview.
+    pub fn preview(&self, project: &str) -> Option<&super::previews::Preview> {
+        self.previews.iter().find(|own| own.project == project)
+    }
 }
 
 /// A port that a Swarm service publishes.

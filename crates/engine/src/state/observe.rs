@@ -272,6 +272,7 @@ async fn observe_cluster(manager: &Engine, project: &str) -> Result<Observation,
             .collect(),
         alerts: Alerts::among(&system_configs),
         dns: super::dns::Dns::among(&system_configs),
+        previews: system_configs.iter().filter_map(super::previews::Preview::of).collect(),
     };
     let mut ingress_configs = Vec::from_iter(system_configs.into_iter().map(VersionedConfig::into_object));
     ingress_configs.retain(|config| inherited_labels::holds(&config.labels, &ingress));

@@ -1,4 +1,5 @@
-//! Judges figures for the alerts, `status`, `ui` and releases. Pure. docs/manual/traffic.md states the rules.
+//! Judges figures for the alerts, `status`, `ui` and releases. Pure.
+//! docs/internals/decisions/traffic.md states the rules.
 
 #[cfg(test)]
 mod tests;

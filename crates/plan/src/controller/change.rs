@@ -9,7 +9,6 @@ use crate::plan_builder::PlanBuilder;
 use crate::swarm::spec_parts;
 use crate::{Action, ObjectKind, ObjectPlan, Step, digest};
 use hoist_engine::dns::Zone;
-use hoist_engine::jobs::Definition;
 use hoist_engine::{Observation, alerts, labels};
 
 /// The planned change of the controller.
@@ -33,7 +32,11 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>) {
         .all(|key| environment.inherits(key));
     // The receivers of a pool hear of all its projects. An environment that comes first stores them for its base.
     let leaves_them = inherits && environment.is_guest;
-    let owner = if inherits && !leaves_them {
+    // Previews inherit none of them. What their file has belongs to them all, and outlives each.
+    let of_previews = format!("{}-{}", environment.base, hoist_compose::overlay::preview::NAME);
+    let owner = if environment.preview.is_some() {
+        &of_previews
+    } else if inherits && !leaves_them {
         &environment.base
     } else {
         &project.name
@@ -120,10 +123,9 @@ fn action<'a>(
         match &step.action {
             Action::CreateService { service } | Action::UpdateService { service, .. } => {
                 let name = service.spec.name.clone().unwrap_or_default();
-                let definition = Definition::scheduled(spec_parts::label(&service.spec, labels::JOB));
-                duties.set_job(&name, definition);
+                duties.set_service(&name, |key| spec_parts::label(&service.spec, key));
             }
-            Action::RemoveService { name, .. } => duties.set_job(name, None),
+            Action::RemoveService { name, .. } => duties.set_service(name, |_| None),
             Action::CreateObject { object } if object.key == RECEIVERS => {
                 duties.add_receivers(&object.name, &object.labels);
             }

@@ -8,6 +8,7 @@ use super::location::Location;
 use crate::shell::word;
 use hoist_compose::Project;
 use hoist_engine::Observation;
+use hoist_engine::data_records::DataRecord;
 use hoist_engine::jobs::{JobState, backup_age};
 
 /// Why the data on a host cannot be used.
@@ -33,12 +34,18 @@ pub struct LostData {
     pub volumes: Vec<String>,
     pub host: String,
     pub absence: Absence,
-    /// Those that `x-backup` covers, and the age of their last backup in words.
+    /// Those that `x-backup` covers, and the age of their last backup in words. No keys: it is the first data of a preview.
     pub backup: Option<Box<(Vec<String>, String)>>,
 }
 
 /// Returns [`LostData::backup`].
 pub(super) fn backup(project: &Project, observed: &Observation, keys: &[String]) -> Option<Box<(Vec<String>, String)>> {
+    let is_unfinished =
+        |record: &DataRecord| keys.contains(&record.key) && record.holders.values().any(|own| own.incomplete);
+    let source = project.environment.preview.as_ref().and_then(|own| own.data.as_ref());
+    if let Some(name) = source.filter(|_| observed.data_records.iter().any(is_unfinished)) {
+        return Some(Box::new((Vec::new(), format!("its data comes from `{name}`"))));
+    }
     let (sources, own) = (crate::backups::sources(project), &observed.unattended);
     let keys = Vec::from_iter(
         sources
@@ -76,7 +83,14 @@ impl fmt::Display for LostData {
 }
 
 impl LostData {
+    fn is_first_data(&self) -> bool {
+        self.backup.as_ref().is_some_and(|own| own.0.is_empty())
+    }
+
     pub fn restore_command(&self) -> String {
+        if self.is_first_data() {
+            return "hoist up".to_owned();
+        }
         if let Some((keys, _)) = self.backup.as_deref() {
             return format!(
                 "hoist backup restore {}",
@@ -100,6 +114,7 @@ impl LostData {
         let (restore, empty) = (self.restore_command(), self.start_empty_command());
         let ways = format!("restore a backup with `{restore}`, or start without the data with `{empty}`");
         match self.absence {
+            Absence::Restoring if self.is_first_data() => format!("run `{restore}`, which repeats the restore"),
             Absence::Gone | Absence::Replaced | Absence::Restoring => ways,
             Absence::Down | Absence::Unknown => format!("start the host; if it is lost, {ways}"),
             Absence::Drained => format!(

@@ -19,7 +19,7 @@ pub fn names(claims: &[Claim]) -> BTreeMap<&String, Option<&Issuer>> {
         .filter(|route| route.options.automatic_tls);
     let mut all = BTreeMap::new();
     for route in routes {
-        for name in route.names() {
+        for name in route.certified_names() {
             let issuer: &mut Option<&Issuer> = all.entry(name).or_default();
             *issuer = issuer.or(route.options.issuer.as_ref());
         }

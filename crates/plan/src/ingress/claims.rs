@@ -118,6 +118,12 @@ impl ClaimedRoute {
         self.hosts.iter().chain(&self.options.redirect_from)
     }
 
+    /// Returns the names of the certificates that `tls: auto` orders for it.
+    pub(super) fn certified_names(&self) -> impl Iterator<Item = &String> {
+        let own = self.names().filter(|_| self.options.wildcards.is_empty());
+        own.chain(&self.options.wildcards)
+    }
+
     /// Returns the ports of the hosts without which the route does not work. A CA asks on port 80.
     pub fn required_ports(&self) -> impl Iterator<Item = u16> + use<> {
         std::iter::once(self.listen).chain(self.options.issuer.as_ref().map(|_| redirects::PORT))

@@ -89,8 +89,14 @@ pub(super) fn of_https(builder: &mut PlanBuilder<'_>, claims: &[Claim], wanted: 
                 ));
             }
             let is_new = |name: &&String| is_unissued(name, ingress);
-            let new =
-                Vec::from_iter(route.names().filter(is_new).filter(|name| named.insert(*name)).cloned()).join(", ");
+            let new = Vec::from_iter(
+                route
+                    .certified_names()
+                    .filter(is_new)
+                    .filter(|name| named.insert(*name))
+                    .cloned(),
+            )
+            .join(", ");
             match &route.options.issuer {
                 _ if new.is_empty() || !route.options.automatic_tls => {}
                 Some(issuer) => notes.push(format!("the pool orders certificates for {new} at {}, under that CA's terms; until then clients get a placeholder", issuer.directory)),
@@ -103,7 +109,9 @@ pub(super) fn of_https(builder: &mut PlanBuilder<'_>, claims: &[Claim], wanted: 
                     .iter()
                     .any(|zone| zone.secret.is_some() && dns::is_within(name, &zone.name))
             };
-            let needs_port = !route.names().all(|name| name.starts_with('*') || has_zone(name));
+            let needs_port = !route
+                .certified_names()
+                .all(|name| name.starts_with('*') || has_zone(name));
             if route.options.issuer.as_ref().is_some_and(|issuer| issuer.ca.is_none())
                 && is_narrow(project)
                 && needs_port

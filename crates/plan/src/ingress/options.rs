@@ -1,9 +1,11 @@
 //! Defines the options of a route, in the format of the label.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 
 use hoist_compose::model::{Cidr, GroupProvider, IngressRoute, Project};
-use hoist_engine::acme::Issuer;
+use hoist_engine::acme::{Issuer, wildcard_of};
 
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
 
@@ -17,6 +19,9 @@ pub struct RouteOptions {
     /// `None` with `automatic_tls`: the names keep their placeholders.
     #[serde(skip_serializing_if = "is_default")]
     pub issuer: Option<Issuer>,
+    /// Of a preview: the names of the certificates that serve its own, and those of all other previews.
+    #[serde(skip_serializing_if = "is_default")]
+    pub wildcards: BTreeSet<String>,
     #[serde(skip_serializing_if = "is_default")]
     pub controller_image: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
@@ -89,8 +94,11 @@ impl RouteOptions {
             email: pool.acme_email.clone(),
             ca: pool.acme_ca.as_ref().map(|_| secret(SecretKind::Roots)),
         });
+        let is_shared = own.automatic_tls && project.environment.preview.is_some();
+        let covered = route.hosts.iter().chain(&own.redirect_from).filter(|_| is_shared);
         RouteOptions {
             automatic_tls: own.automatic_tls,
+            wildcards: covered.map(|name| wildcard_of(name)).collect(),
             controller_image: pool.controller_image.clone().filter(|_| issuer.is_some()),
             issuer,
             grpc: own.grpc,

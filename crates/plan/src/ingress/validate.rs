@@ -6,6 +6,7 @@ use super::error::IngressError;
 use super::render::word;
 use crate::swarm::service_spec;
 use hoist_compose::model::{Cidr, Project};
+use hoist_engine::acme::wildcard_of;
 use hoist_engine::labels;
 use hoist_engine::observation::{ObservedObject, ObservedService};
 
@@ -133,6 +134,13 @@ fn invalid_key(claim: &Claim, index: usize, route: &ClaimedRoute) -> Option<&'st
             } else {
                 options.issuer.is_none()
             },
+        ),
+        (
+            "tls",
+            options
+                .wildcards
+                .iter()
+                .all(|own| route.names().any(|name| wildcard_of(name) == *own)),
         ),
         ("redirect_from", options.redirect_from.is_empty() || redirects),
         (

@@ -13,6 +13,11 @@ pub fn is_own(name: &str) -> bool {
     name.starts_with(PREFIX)
 }
 
+/// Returns whether Hoist has generated this name for a project.
+pub fn is_of_project(name: &str, project: &str) -> bool {
+    name.starts_with(&format!("{PREFIX}{}/", component(project)))
+}
+
 /// Returns the name of the build of an image for one of several platforms.
 pub fn of_platform(project: &str, image: &ImageName, platform: &str) -> ImageName {
     generate(project, image, &component(platform))

@@ -11,7 +11,8 @@ pub mod service_spec;
 #[doc(hidden)]
 pub mod slow_stop;
 pub(crate) mod spec_parts;
-pub mod stopped;
 pub mod trial;
 pub(crate) mod update_order;
 pub mod update_pace;
+
+pub use hoist_engine::stopped;

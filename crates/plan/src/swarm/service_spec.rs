@@ -138,6 +138,11 @@ pub(crate) fn specification(project: &Project, service: &Service, around: &Servi
         all.insert(labels::INGRESS.to_owned(), claim.clone());
     }
     all.extend(job_label.map(|label| (labels::JOB.to_owned(), label)));
+    if project.environment.preview.is_some() {
+        let image = project.pool.ingress.controller_image.clone();
+        all.insert(labels::PREVIEW.to_owned(), "true".to_owned());
+        all.extend(image.map(|image| (labels::CONTROLLER_IMAGE.to_owned(), image)));
+    }
     spec.labels = Some(all);
     Specification {
         spec,

@@ -59,7 +59,7 @@ pub async fn copy_out(
 
     let session = reading_session(project, operator).await?;
     let (scratch, observed) = on_spare_host(&session).await?;
-    let all = snapshots(&scratch, &observed).await?;
+    let all = snapshots(&scratch, &observed, project).await?;
     let (chosen, warnings) = choice.among(&all, &[&key])?;
     warnings.into_iter().for_each(|own| operator.events.emit(own));
     let [snapshot] = chosen[..] else {

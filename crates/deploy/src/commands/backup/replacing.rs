@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use super::isolated::{IfUnwritten, Places};
 use super::scratch::between_cleanups;
 use super::swap::{RestoredCopy, Swap, SwapState};
-use super::{SnapshotChoice, list_on_spare_host, named_source};
+use super::{SnapshotChoice, check_file, named_source, note_source, on_spare_host, snapshots};
 use crate::commands::lifecycle::Targets;
 use crate::data::{self, paths};
 use crate::error::{DeployError, UnattendedError};
@@ -27,6 +27,7 @@ use hoist_compose::Project;
 use hoist_engine::{Observation, labels};
 use hoist_plan::Plan;
 use hoist_plan::backups::replacement::{self, Affected};
+use hoist_plan::backups::with_repository_of;
 use hoist_plan::data::DataSource;
 
 /// What a restore does.
@@ -34,6 +35,8 @@ use hoist_plan::data::DataSource;
 pub struct RestorePlan {
     pub copies: Vec<RestoredCopy>,
     pub services: Affected,
+    /// The project has no repository for the replaced data.
+    pub deletes_replaced: bool,
 }
 
 /// Replaces the data of some volumes or paths, and waits for their services. A dry run only plans it.
@@ -48,15 +51,41 @@ pub async fn replace(
     choice: &SnapshotChoice,
     is_dry_run: bool,
 ) -> Result<RestorePlan, DeployError> {
+    Box::pin(replace_from(project, None, operator, volumes, choice, is_dry_run)).await
+}
+
+/// Does the same as [`replace`] with the snapshots of another environment, which it only reads.
+///
+/// # Errors
+///
+/// Also if production is to get such data, and nobody can be asked.
+pub async fn replace_from(
+    own: &Arc<Project>,
+    from: Option<&Project>,
+    operator: &Operator,
+    volumes: &[String],
+    choice: &SnapshotChoice,
+    is_dry_run: bool,
+) -> Result<RestorePlan, DeployError> {
+    from.map_or(Ok(()), check_file)?;
+    let project = &from.map_or_else(|| Arc::clone(own), |source| Arc::new(with_repository_of(own, source)));
     let sources = volumes
         .iter()
         .map(|word| named_source(project, word))
         .collect::<Result<_, _>>()?;
-    let planner = Replacing { sources, choice };
+    let planner = Replacing {
+        sources,
+        choice,
+        own,
+        from,
+    };
     if is_dry_run {
         return Ok(pipeline::dry_run(project, operator, &planner).await?.sequence);
     }
-    let words = format!("backup restore --replace {}", volumes.join(" "));
+    let origin = String::from_iter(
+        from.map(|source| format!(" --from {}", source.environment.name.as_deref().unwrap_or("production"))),
+    );
+    let words = format!("backup restore --replace {}{origin}", volumes.join(" "));
     let command = Command::new(project, operator, Some("backup restore"), &words);
     command.change(&planner).await.map(|()| RestorePlan::default())
 }
@@ -64,6 +93,9 @@ pub async fn replace(
 struct Replacing<'a> {
     sources: BTreeSet<DataSource>,
     choice: &'a SnapshotChoice,
+    /// The project with its own repository, if it has one. That of the session reads the one of `from`.
+    own: &'a Arc<Project>,
+    from: Option<&'a Project>,
 }
 
 impl Planner for Replacing<'_> {
@@ -75,10 +107,27 @@ impl Planner for Replacing<'_> {
         Box::pin(async move {
             let mut examined = observed.clone();
             paths::examine(&self.sources, &session.pool.engines, &mut examined).await?;
-            let planned = self.planned(session, &examined).await?;
+            let risks = self.risks(session)?;
+            let mut planned = self.planned(session, &examined).await?;
+            if session.is_dry_run {
+                risks.into_iter().for_each(|own| session.operator.events.warn(own));
+            } else if !risks.is_empty() {
+                let all = [risks, std::mem::take(&mut planned.outages)].concat();
+                session
+                    .operator
+                    .confirm(&all, "Replace its data?", "the restore")
+                    .await?;
+            }
             Ok(planned.run_by(move |_, planned| async move {
+                let keeper = self
+                    .own
+                    .backup
+                    .as_ref()
+                    .map(|_| session.of_variant(self.own))
+                    .transpose()?;
                 data::backups::await_run(&session.step_context(), observed).await?;
-                between_cleanups(session, Box::pin(run(session, &planned))).await?;
+                between_cleanups(session, Box::pin(run(session, keeper.as_ref(), &planned))).await?;
+                self.from.iter().for_each(|source| note_source(session, source));
                 Ok(planned.copies.len())
             }))
         })
@@ -86,8 +135,39 @@ impl Planner for Replacing<'_> {
 }
 
 impl Replacing<'_> {
+    /// Returns what the operator must agree to before the data of another environment comes. A script cannot give it to
+    /// production, because it may only have lost its `--env`.
+    fn risks(&self, session: &Session) -> Result<Vec<String>, DeployError> {
+        let (Some(source), name) = (self.from, &self.own.name) else {
+            return Ok(Vec::new());
+        };
+        let is_production = self
+            .own
+            .environment
+            .name
+            .as_deref()
+            .is_none_or(|own| own == "production");
+        let taken = is_production.then(|| format!("project `{name}` itself gets the data of `{}`", source.name));
+        if let Some(risk) = taken
+            .as_ref()
+            .filter(|_| !session.is_dry_run && !session.operator.events.can_ask())
+        {
+            return Err(DeployError::Environment {
+                message: format!("{risk}, and nobody can be asked"),
+                hint: "run the command on a terminal; to fill an environment, put `--env NAME` before it".to_owned(),
+            });
+        }
+        let lost = self
+            .own
+            .backup
+            .is_none()
+            .then(|| format!("project `{name}` has no `x-backup`, so its replaced data is deleted"));
+        Ok(taken.into_iter().chain(lost).collect())
+    }
+
     async fn planned(&self, session: &Session, observed: &Observation) -> Result<Planned<RestorePlan>, DeployError> {
-        let (project, all) = (&*session.project, list_on_spare_host(session).await?);
+        let (project, (scratch, listed_in)) = (&*session.project, on_spare_host(session).await?);
+        let all = snapshots(&scratch, &listed_in, self.from.unwrap_or(project)).await?;
         let keys = Vec::from_iter(self.sources.iter().map(|own| own.key.as_str()));
         let (chosen, warnings) = self.choice.among(&all, &keys)?;
         warnings.into_iter().for_each(|own| session.operator.events.emit(own));
@@ -96,6 +176,15 @@ impl Replacing<'_> {
             let own = Vec::from_iter(chosen.iter().filter(|own| own.volume == source.key));
             let saved_on = Vec::from_iter(own.iter().map(|one| one.host.as_str()));
             let targets = replacement::targets(project, observed, source, &saved_on);
+            if targets.is_empty() && self.from.is_some() {
+                return Err(DeployError::Environment {
+                    message: format!(
+                        "no host that answers has volume `{}` of project `{}`",
+                        source.key, project.name
+                    ),
+                    hint: "run `hoist up` first".to_owned(),
+                });
+            }
             if targets.is_empty() {
                 return Err(UnattendedError::NothingToReplace {
                     volume: source.key.clone(),
@@ -119,7 +208,14 @@ impl Replacing<'_> {
                 copies.push(copy);
             }
         }
-        let mut planned = Planned::new(Plan::default(), RestorePlan { copies, services });
+        let mut planned = Planned::new(
+            Plan::default(),
+            RestorePlan {
+                copies,
+                services,
+                deletes_replaced: self.own.backup.is_none(),
+            },
+        );
         let Affected {
             users,
             restarting,
@@ -149,7 +245,8 @@ async fn check_users(session: &Session, copy: &RestoredCopy, stopping: &BTreeSet
     })
 }
 
-async fn run(session: &Session, planned: &RestorePlan) -> Result<(), DeployError> {
+/// `keeper`: the session whose repository gets the replaced data.
+async fn run(session: &Session, keeper: Option<&Session>, planned: &RestorePlan) -> Result<(), DeployError> {
     let (mut swaps, mut states) = (Vec::new(), Vec::new());
     for copy in &planned.copies {
         let swap = Swap::open(session, copy).await?;
@@ -210,7 +307,7 @@ async fn run(session: &Session, planned: &RestorePlan) -> Result<(), DeployError
     // If the services fail with the backup, the way back matters most.
     let mut kept = Ok(());
     for swap in &swaps {
-        kept = kept.and(swap.keep_replaced().await);
+        kept = kept.and(swap.keep_replaced(keeper).await);
     }
     started.and(kept)
 }

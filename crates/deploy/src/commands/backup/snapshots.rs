@@ -119,6 +119,18 @@ impl fmt::Display for Snapshot {
     }
 }
 
+/// Lets the snapshots of another project count as they would on its own pool: the last cluster with that pool's name,
+/// unless this one has some. `all`: the oldest first.
+pub(super) fn adopt(all: &mut [Snapshot], pool: &str) {
+    let last = all
+        .iter()
+        .rfind(|one| one.pool.as_deref() == Some(pool) && all.iter().all(|any| !any.is_own));
+    if let Some(cluster) = last.and_then(|one| one.cluster.clone()) {
+        all.iter_mut()
+            .for_each(|one| one.is_own = one.cluster.as_ref() == Some(&cluster));
+    }
+}
+
 pub(super) fn unclear(volume: &str, choices: &[&Snapshot]) -> UnattendedError {
     UnattendedError::UnclearSnapshot {
         volume: volume.to_owned(),

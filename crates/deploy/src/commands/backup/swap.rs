@@ -148,9 +148,11 @@ impl<'a> Swap<'a> {
         Ok(self.scratch.record_as_copied(&self.copy.source).await?)
     }
 
-    /// Moves the replaced data to the repository, and says how to get it back.
-    pub(super) async fn keep_replaced(&self) -> Result<(), DeployError> {
-        let (session, RestoredCopy { source, snapshot, host }) = (self.scratch.session, self.copy);
+    /// Moves the replaced data to the repository of a session, and says how to get it back. Without one, deletes it.
+    pub(super) async fn keep_replaced(&self, keeper: Option<&Session>) -> Result<(), DeployError> {
+        let (Some(session), RestoredCopy { source, snapshot, host }) = (keeper, self.copy) else {
+            return self.step("drop", &[]).await.map(drop);
+        };
         let (key, old) = (&source.key, format!("{}/old", self.work_on_host));
         session.note(format!(
             "saving the replaced data of `{key}`, which is in {old} on {host} until then"
@@ -165,8 +167,7 @@ impl<'a> Swap<'a> {
         let action =
             format!("save the replaced data of `{key}`; the restore is done, and the same command tries this again");
         let words = ["hoist-keep", host, &tags.join(",")];
-        let printed = self
-            .scratch
+        let printed = Scratch::on(session, host)?
             .restic(&action, &words, vec![mount(&old, "/backup/data")])
             .await?;
         let id = String::from_utf8_lossy(printed.trim_ascii());

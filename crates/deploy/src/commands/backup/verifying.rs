@@ -83,7 +83,10 @@ async fn run(scratch: &Scratch<'_>, observed: &Observation) -> Result<Vec<Snapsh
             session.operator.events.warn(message);
         }
     }
-    let (all, mut chosen) = (snapshots(scratch, observed).await?, Vec::new());
+    let (all, mut chosen) = (
+        snapshots(scratch, observed, &scratch.session.project).await?,
+        Vec::new(),
+    );
     for source in backups::sources(project) {
         chosen.push((newest(&all, &source.key, None)?[0].clone(), source));
     }

@@ -19,7 +19,7 @@ use hoist_plan::resources::images;
 
 /// Retries of the removal. A host removes the containers of a Swarm service shortly after they
 /// stop.
-const CONTAINERS_REMOVED: RetryPolicy = RetryPolicy {
+pub(super) const CONTAINERS_REMOVED: RetryPolicy = RetryPolicy {
     first: Duration::from_millis(200),
     longest: Duration::from_secs(1),
     attempts: 8,

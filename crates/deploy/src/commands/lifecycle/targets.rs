@@ -9,7 +9,6 @@ use futures_util::stream::FuturesUnordered;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
-use crate::commands::history;
 use crate::commands::selection::{Replica, Selection};
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::event::{ContainerProgress, ServiceProgress};
@@ -17,6 +16,7 @@ use crate::operator::Operator;
 use crate::pool::Pool;
 use crate::session::Session;
 use crate::state::contents::Contents;
+use crate::state::revisions;
 use crate::state::{command_text, digest_key};
 use crate::step_context::StepContext;
 use crate::steps::hooks;
@@ -117,7 +117,7 @@ impl Targets {
         // Use the last revision only in a cluster. On a single engine, Docker Compose may have
         // changed the project since, so the labels are more reliable.
         let applied = match project.services.is_empty() && pool.engines.manager.is_some() {
-            true => history::last_applied(project, operator, pool).await,
+            true => revisions::last_applied(project, operator, &pool.engines).await,
             false => None,
         };
         let defined = applied.map_or_else(|| Arc::clone(project), Arc::new);

@@ -47,11 +47,25 @@ impl NeededImages {
         Ok(NeededImages(needed.into_iter().collect()))
     }
 
-    /// Returns their ids on a host, and those of the images of all its containers.
+    pub(crate) fn has_name(&self, name: &str) -> bool {
+        self.0.iter().any(|own| own.as_str() == name)
+    }
+
+    /// Returns their ids on a host.
+    pub(crate) async fn named_on(&self, engine: &Engine) -> Result<BTreeSet<String>, EngineError> {
+        Ok(engine
+            .images(&self.0)
+            .await?
+            .into_values()
+            .map(|image| image.id)
+            .collect())
+    }
+
+    /// Returns the same, and the ids of the images of all its containers.
     pub(crate) async fn ids_on(&self, engine: &Engine) -> Result<BTreeSet<String>, EngineError> {
-        let (named, containers) = tokio::try_join!(engine.images(&self.0), engine.containers(&[]))?;
+        let (named, containers) = tokio::try_join!(self.named_on(engine), engine.containers(&[]))?;
         let used = containers.into_iter().map(|container| container.image_id);
-        Ok(named.into_values().map(|image| image.id).chain(used).collect())
+        Ok(named.into_iter().chain(used).collect())
     }
 }
 

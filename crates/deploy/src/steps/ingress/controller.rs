@@ -126,6 +126,7 @@ pub(super) async fn bring_up(
     let mut jobs = context.project.services.values().flat_map(|service| &service.job);
     let is_needed = routes.any(|route| route.options.automatic_tls)
         || jobs.any(|job| job.schedule.is_some())
+        || context.project.environment.preview.is_some()
         || context.project.notify != Default::default();
     match start(context, planned, found, nodes).await {
         Err(error) if !is_needed && !matches!(error, StepError::Interrupted) => {

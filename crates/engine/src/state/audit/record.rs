@@ -29,6 +29,9 @@ pub struct AuditRecord {
     /// What has failed, in fixed words.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
+    /// Whether the project is a preview. Since storage format 12.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub of_preview: bool,
     /// The fields that a newer version of Hoist has added at the end. The hash covers them.
     #[serde(flatten)]
     pub unknown: serde_json::Map<String, serde_json::Value>,

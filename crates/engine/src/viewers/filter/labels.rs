@@ -26,6 +26,7 @@ const AS_THEY_ARE: &[&str] = &[
     STOPPED_FOR_UPDATE,
     INGRESS,
     TRIAL,
+    PREVIEW,
     SYSTEM,
     RUN,
     REPLACES,

@@ -26,6 +26,7 @@ const JOB_STATE: &str =
     current|last.steps.dumps|created|task|container|exit_code|error|has_ended current|last.steps.copy.key|name|host";
 const DATA_RECORD: &str =
     "project|key|name|cluster|spread|shared|written holders.*.node|services|copied_from|incomplete";
+const PREVIEW: &str = "project|environment|of|addresses|created|expires|is_stopped";
 const ATTEMPTS: &str = "name|directory|error|failures|next|seen";
 const DNS: &str = "names.*.addresses|error names.*.foreign.name|kind|value";
 
@@ -76,9 +77,15 @@ impl Filter {
             };
             kept[labels::TRAFFIC] = json!(Page::decode(page).and_then(reduce).unwrap_or_default());
         } else {
-            let (label, value) = [labels::JOB_STATE, labels::ACME, labels::DNS, labels::ALERTS]
-                .into_iter()
-                .find_map(|label| Some((label, config.labels.get(label)?.parse::<Value>().ok()?)))?;
+            let (label, value) = [
+                labels::JOB_STATE,
+                labels::ACME,
+                labels::DNS,
+                labels::ALERTS,
+                labels::PREVIEW_RECORD,
+            ]
+            .into_iter()
+            .find_map(|label| Some((label, config.labels.get(label)?.parse::<Value>().ok()?)))?;
             kept[label] = json!(self.of_controller(label, &value, own)?.to_string());
         }
         let spec = json!({"Name": config.name(), "Labels": kept, "Data": STANDARD.encode(content)});
@@ -98,6 +105,7 @@ impl Filter {
                 }
                 Some(state)
             }
+            labels::PREVIEW_RECORD if self.sees(whole["project"].as_str()) => Some(pick(whole, PREVIEW)),
             labels::ACME if own.names.contains(text(&whole["name"])) => Some(pick(whole, ATTEMPTS)),
             labels::DNS => {
                 let mut records = pick(whole, DNS);

@@ -5,6 +5,7 @@ mod dependencies;
 mod health;
 mod old_routers;
 mod plans;
+mod previews;
 mod processors;
 mod releases;
 mod retention;

@@ -3,9 +3,9 @@
 //! A replicated service or job gets 0 replicas, and a global one gets a constraint that no host
 //! meets. The label [`labels::STOPPED`] marks both, and keeps the number of replicas.
 
-use hoist_engine::labels;
-use hoist_engine::models::ServiceSpec;
-use hoist_engine::observation::ObservedService;
+use crate::labels;
+use crate::models::ServiceSpec;
+use crate::observation::ObservedService;
 
 const NO_HOST: &str = "node.id == stopped";
 
@@ -48,7 +48,8 @@ pub fn before_update(spec: ServiceSpec) -> ServiceSpec {
 }
 
 /// Returns a stopped service as it would be after a start. `None` if it is not stopped.
-pub(super) fn resumed(service: &ObservedService) -> Option<ObservedService> {
+#[doc(hidden)]
+pub fn resumed(service: &ObservedService) -> Option<ObservedService> {
     let mut resumed = is_stopped(service).then(|| service.clone())?;
     resumed.spec = resume(resumed.spec);
     resumed.replicas = service.replicas.and(replicas_before(service));
@@ -58,7 +59,8 @@ pub(super) fn resumed(service: &ObservedService) -> Option<ObservedService> {
 }
 
 /// Returns the stopped variant of a definition.
-pub(super) fn without_replicas(mut spec: ServiceSpec) -> ServiceSpec {
+#[doc(hidden)]
+pub fn without_replicas(mut spec: ServiceSpec) -> ServiceSpec {
     let before = match replicas(&mut spec) {
         Some(replicas) => replicas.replace(0).unwrap_or(1).to_string(),
         None => {
@@ -94,7 +96,9 @@ fn replicas(spec: &mut ServiceSpec) -> Option<&mut Option<i64>> {
     mode.replicated.as_mut().map(|own| &mut own.replicas).or(of_job)
 }
 
-pub(super) fn constraints(spec: &mut ServiceSpec) -> &mut Vec<String> {
+/// Returns the constraints of a definition.
+#[doc(hidden)]
+pub fn constraints(spec: &mut ServiceSpec) -> &mut Vec<String> {
     let placement = spec
         .task_template
         .get_or_insert_default()

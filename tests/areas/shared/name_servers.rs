@@ -24,7 +24,7 @@ impl NameServers {
             "--quiet",
             "--tag",
             IMAGE,
-            concat!(env!("CARGO_MANIFEST_DIR"), "/tests/areas/dns/bind"),
+            concat!(env!("CARGO_MANIFEST_DIR"), "/tests/areas/shared/bind"),
         ]);
         let key = docker(&["run", "--rm", "--network=none", IMAGE, "tsig-keygen", "pool"]);
         project.write("dns.key", &key);
