@@ -124,12 +124,13 @@ fn staging_gets_the_rows_of_production(shop: &Shop) {
     let words = format!("{RESTORE} staging");
     shop.run("", &words)
         .fails(12, &["itself gets the data of", "nobody can be asked"]);
-    for (answer, code, rows) in [("", 130, "1005"), ("y", 0, "1000")] {
+    for (answer, end, code, rows) in [("", "", 130, "1005"), ("y", "keeps the passwords", 0, "1000")] {
         let mut terminal = Terminal::start(shop.project.command(&shop.words("", &words)));
         terminal
             .shows("itself gets the data")
             .shows("[y/N]")
             .answer(answer)
+            .shows(end)
             .exits(code);
         assert_eq!(shop.sql("", "select count(*) from orders"), rows);
     }
