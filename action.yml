@@ -2,7 +2,7 @@ name: Install Hoist
 description: Installs a release of Hoist, and adds it to the PATH of the job
 inputs:
   version:
-    description: A number such as 0.1.0, or `latest`
+    description: A number such as 0.2.0, or `latest`
     required: true
   releases:
     description: The address of the releases; by default that of the repository of this action

@@ -2,7 +2,7 @@
 # Installs a release of Hoist for this machine. It needs curl, and no root.
 #
 #   HOIST_RELEASES   the address of the releases, such as https://github.com/OWNER/hoist/releases
-#   HOIST_VERSION    a number such as 0.1.0; by default the latest release
+#   HOIST_VERSION    a number such as 0.2.0; by default the latest release
 #   HOIST_PREFIX     the folder that gets bin, lib and share; by default ~/.local
 #
 # Only the last line does anything, so a cut download of this script installs nothing.

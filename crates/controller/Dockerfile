@@ -1,7 +1,7 @@
 # The image for `x-pool.controller.image`. Build it at the root of the repository, for the platform
 # of the hosts:
 #
-#   docker build --platform linux/amd64 --tag hoist-controller:0.1.0 --file crates/controller/Dockerfile .
+#   docker build --platform linux/amd64 --tag hoist-controller:0.2.0 --file crates/controller/Dockerfile .
 
 FROM rust:1.95-bookworm AS build
 WORKDIR /source
