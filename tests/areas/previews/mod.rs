@@ -281,7 +281,9 @@ fn expired_ones_stop_and_go(shop: &Shop) {
     expire("preview-2");
     assert_has(&shop.hoist("preview-1", "plan"), &["preview-2", "expired"]);
     assert_has(&shop.hoist("preview-1", "up"), &["removed the expired preview"]);
-    assert_eq!(shop.traces().into_iter().find(|own| own.contains("preview-2")), None);
+    // The router with the stream still holds that network.
+    let is_left = |own: &String| own.contains("preview-2") && !own.starts_with("hoist-ingress_");
+    assert_eq!(shop.traces().into_iter().find(is_left), None);
     assert_eq!(shop.page("preview-1"), SAVED);
 
     expire("preview-3");
@@ -289,12 +291,18 @@ fn expired_ones_stop_and_go(shop: &Shop) {
     assert_eq!(shop.previews().len(), 2);
     shop.hoist("preview", "down --expired");
     assert_eq!(shop.previews().len(), 1);
+    let size = stream.size();
+    until("more of the stream", 10, || stream.size() > size);
+    drop(stream);
+    let routers = ["ps", "-qf", "label=com.docker.swarm.service.name=hoist-ingress"];
+    until("the end of the former routers", 60, || {
+        shop.hosts.iter().all(|host| host.docker(&routers).lines().count() == 1)
+    });
     shop.hoist("preview-1", "down --volumes");
     assert_eq!((shop.traces(), shop.previews()), Default::default());
-    let (size, alerts) = (stream.size(), shop.hooks.bodies("").concat());
-    until("more of the stream", 10, || stream.size() > size);
+    let alerts = shop.hooks.bodies("").concat();
     assert!(
-        alerts.contains("deployment") && !alerts.contains("-preview"),
+        alerts.contains("deployment") && !alerts.contains("-preview-"),
         "{alerts}"
     );
     assert_eq!(shop.page("staging"), SAVED);

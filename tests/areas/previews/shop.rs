@@ -29,7 +29,9 @@ impl Shop {
         project
             .cleanup
             .pool(&pool)
-            .label(&format!("com.docker.compose.project={pool}"));
+            .label(&format!("com.docker.compose.project={pool}"))
+            .image(&format!("{pool}-web"))
+            .image(&format!("{}-web", project.name));
         let ca = Ca::of_company(&project, number);
         let (dns, hooks) = (NameServers::start(&project, &ca.address), Webhooks::start(&ca.address));
         project.copy_folder(Path::new(concat!(
@@ -61,7 +63,8 @@ impl Shop {
             let name = format!("{}-{env}", self.project.name);
             self.project
                 .cleanup
-                .label(&format!("com.docker.compose.project={name}"));
+                .label(&format!("com.docker.compose.project={name}"))
+                .image(&format!("{name}-web"));
         }
         ["--env", env].into_iter().chain(words.split(' ')).collect()
     }
