@@ -8,9 +8,9 @@ use std::process::Command;
 use hoist_test_support::{Project, get, inside, run};
 use serde_json::Value;
 
-use crate::shared::ca::Ca;
-use crate::shared::ca::curl;
+use crate::shared::ca::{Ca, curl};
 use crate::shared::expect::{assert_has, until};
+use crate::shared::name_servers::NameServers;
 use crate::shared::servers::Webhooks;
 use crate::shared::sftp::sftp;
 
@@ -228,4 +228,75 @@ jobs:
     samples::record(&pool.project, "format-8");
     pool.return_to_revision_and_saved_file();
     has_first_certificate(&pool);
+}
+
+#[test]
+fn pool_of_70ba730c_continues_with_staging_and_its_names() {
+    const ADDRESS: &str = "10.213.122.250";
+    let mut pool = Pool::of("70ba730c");
+    let staging = format!("{}-staging", pool.project.name);
+    pool.project.cleanup.image(&format!("{staging}-web"));
+    let ca = Ca::of_company(&pool.project, 247);
+    let dns = NameServers::start(&pool.project, &ca.address);
+    pool.project.compose(&format!(
+        "{}  id: {{file: id}}
+  known: {{file: known_hosts}}
+  ca: {{file: ca.key}}
+  dns: {{file: dns.key}}
+x-pool: {{{}, address: {{virtual: {ADDRESS}}}, dns: [{{zone: shop.test, provider: rfc2136, server: ns.shop.test, secret: dns}}]}}
+x-backup: {{repository: '{}', password: password, files: {{/root/.ssh/id_ed25519: id, /root/.ssh/known_hosts: known}}}}",
+        FILE.replace("8080}", "8080}, {port: 80, host: shop.test, tls: auto}"),
+        ca.settings().replace("acme: {", "acme: {external_account: {id: ann, secret: ca}, "),
+        sftp(&pool.project, &ca.address),
+    ));
+    pool.project.write(
+        "compose.staging.yaml",
+        "services: {web: {x-ingress: [{port: 80, host: staging.shop.test, tls: auto}]}}",
+    );
+    pool.fill();
+    pool.hoist("--env staging up --build");
+    let row = ["--env", "staging", "exec", "db", "sh", "-c", "echo tried >/data/row"];
+    pool.project.hoist(&row);
+    let envs = ["--env=", "--env=staging"];
+    let snapshots = envs.map(|env| {
+        pool.hoist(&format!("{env} backup now"));
+        pool.list(&format!("{env} backup ls"))
+    });
+    let is_served = |pool: &Pool| {
+        for name in ["shop.test", "staging.shop.test"] {
+            assert_eq!(dns.ask(name), BTreeSet::from([ADDRESS.to_owned()]));
+            let page = curl(&pool.project, ADDRESS, &format!("https://{name}/"), &["--fail"]);
+            assert_eq!(page.succeeds().stdout.trim(), "two");
+        }
+        assert_has(&pool.hoist("--env staging exec db cat /data/row"), &["tried"]);
+        assert_eq!(ca.orders(), 2);
+    };
+    is_served(&pool);
+    let history = pool.list("--env staging history");
+    samples::record(&pool.project, "70ba730c");
+
+    pool.upgrade(|| ());
+    is_served(&pool);
+    let replicas = pool.replicas();
+    pool.hoist("--env staging up");
+    assert_eq!(pool.replicas(), replicas);
+    is_served(&pool);
+    pool.hoist("--env staging plan --exit-code");
+    assert_kept(
+        &history,
+        &pool.list("--env staging history"),
+        &["revision", "at", "command"],
+    );
+    for (env, before) in envs.into_iter().zip(snapshots) {
+        pool.hoist(&format!("{env} exec db rm /data/row"));
+        pool.hoist(&format!("{env} backup restore rows --replace"));
+        let after = pool.list(&format!("{env} backup ls"));
+        assert_kept(&before, &after, &["snapshot", "time", "volume", "bytes"]);
+    }
+    pool.assert_whole("two");
+    is_served(&pool);
+    // The marks of that build still make the records the pool's own.
+    pool.hoist("--env staging down --volumes");
+    until("the end of the record", 60, || !dns.records().contains("staging"));
+    pool.return_to_revision_and_saved_file();
 }

@@ -15,7 +15,7 @@ pub fn record(project: &Project, name: &str) {
           docker $kind inspect --format "{\"$kind\": {{json .Spec.Labels}}}" $(docker $kind ls -q)
         done
         for id in $(pidof hoist-controller); do
-          echo "{\"content\": {\"receivers\": $(cat /proc/$id/root/run/secrets/hoist-notify-*)}}"
+          printf '{"content": {"receivers": %s}}\n' "$(cat /proc/$id/root/run/secrets/hoist-notify-*)"
         done"#;
     let lines = Vec::from_iter(inside(&project.hosts()[0].id, script).lines().map(json));
     std::fs::write(
