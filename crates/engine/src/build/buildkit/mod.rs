@@ -36,6 +36,9 @@ const SOLVE: &str = "/moby.buildkit.v1.Control/Solve";
 const STATUS: &str = "/moby.buildkit.v1.Control/Status";
 /// Engine 28 searches for `git` when it starts, older ones when they need it.
 const SIGNS_OF_MISSING_GIT: [&str; 2] = ["unknown scheme git", "\"git\": executable file not found"];
+/// Starts the error if containerd collects the layers of the replaced image while the new one is unpacked onto them:
+/// <https://github.com/moby/buildkit/issues/6521>.
+const SIGN_OF_LOST_LAYER: &str = "failed to prepare extraction snapshot";
 /// How long the progress may continue after the build. If the engine refuses a build, the request
 /// for its progress waits for several seconds.
 const LAST_PROGRESS: Duration = Duration::from_secs(2);
@@ -55,6 +58,10 @@ pub(super) struct Job<'a> {
 impl Job<'_> {
     /// Builds the image and returns its id.
     pub(super) async fn build(self, control: &Control) -> Result<String, EngineError> {
+        again_after_lost_layer(self.report, || self.solve(control)).await
+    }
+
+    async fn solve(self, control: &Control) -> Result<String, EngineError> {
         let session = Session::open(self).await?;
         let request = request::solve(self, &session, self.frontend_options(control, &session.stores).await?);
         let mut progress = Progress::new(self.inputs.secrets.values(), |line| {
@@ -123,6 +130,46 @@ impl Job<'_> {
             image: self.image.to_owned(),
             reason: reason.into(),
             output,
+        }
+    }
+}
+
+/// One repetition is enough, because the replaced image is gone by then.
+async fn again_after_lost_layer<F>(report: Report<'_>, solve: impl Fn() -> F) -> Result<String, EngineError>
+where
+    F: Future<Output = Result<String, EngineError>>,
+{
+    match solve().await {
+        Err(EngineError::Build { reason, .. }) if reason.starts_with(SIGN_OF_LOST_LAYER) => {}
+        result => return result,
+    }
+    let line = "the engine has lost a layer while unpacking the image; building it again";
+    report(BuildEvent::Line(line.to_owned()));
+    solve().await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_a_lost_layer_repeats_a_build_and_only_once() {
+        let lost = "failed to prepare extraction snapshot \"extract-1\": parent snapshot sha256:79 does not exist";
+        let step = &format!("process \"/bin/sh -c echo {lost}\" did not complete successfully");
+        for (reason, failures, expected) in [(lost, 1, (true, 2)), (lost, 2, (false, 2)), (step, 1, (false, 1))] {
+            let runs = std::cell::Cell::new(0);
+            let solve = || async {
+                if runs.replace(runs.get() + 1) == failures {
+                    return Ok(String::new());
+                }
+                Err(EngineError::Build {
+                    image: "app".to_owned(),
+                    reason: reason.to_owned(),
+                    output: Vec::new(),
+                })
+            };
+            let built = again_after_lost_layer(&|_| (), solve).await;
+            assert_eq!((built.is_ok(), runs.get()), expected, "{reason}");
         }
     }
 }
