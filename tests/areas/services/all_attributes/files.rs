@@ -61,7 +61,12 @@ impl Files {
         for (number, cases) in self.services.iter().enumerate() {
             file["services"][format!("web{number}")] = idle.clone();
             for case in cases {
-                let text = values::real(case, &part(case, side), number);
+                let mut text = values::real(case, &part(case, side), number);
+                // An engine drops its copy of an overlay network only after `down` has ended. Until then, it
+                // refuses a bridge network with the same subnet.
+                if self.runtime == Runtime::OneEngine {
+                    text = text.replace("10.1", "10.2").replace("fd00:1", "fd00:2");
+                }
                 merge(&mut file, serde_yaml::from_str(&text).unwrap());
             }
         }
