@@ -14,6 +14,7 @@ services:
       - |
         echo shop >/tmp/index.html
         httpd -p 8000 -h /tmp
+        trap 'while [ -e /tmp/hold ]; do sleep 0.2; done; exit' TERM
         while :; do
           for path in / /cart /products/$$RANDOM /checkout; do
             echo "$$(date +%T) GET $$path 200 $$((RANDOM % 40 + 2)) ms"
@@ -23,7 +24,8 @@ services:
     environment: {DB_PASSWORD: "swordfish${VERSION:-1}"}
     mem_limit: ${VERSION:-1}28m
     depends_on: [api, cache]
-    deploy: {replicas: 3}
+    stop_grace_period: 5m
+    deploy: {replicas: 3, update_config: {order: stop-first, parallelism: 1}}
     x-ingress: {port: 8000, host: shop.example.org, redirect_from: www.example.org, tls: auto}
   api: {<<: *idle, depends_on: [db, cache], deploy: {replicas: 2}}
   cache: {<<: *idle, mem_limit: "${CACHE:-64m}"}

@@ -122,11 +122,23 @@ fn deployment(shop: &Shop) {
     browser.shows("pre", "DB_PASSWORD");
     shop.examine("project");
     shop.visit("Deployments");
+    let hosts = shop.project.hosts();
+    let old = Vec::from_iter(hosts.iter().map(|host| (host, host.running("web"))));
+    let in_old_replicas = |words: &[&str]| {
+        for (host, replicas) in &old {
+            for id in replicas {
+                host.docker(&[&["exec", "--detach", id], words].concat());
+            }
+        }
+    };
+    // The update stands still while the first replica does not end.
+    in_old_replicas(&["touch", "/tmp/hold"]);
     let up = Running::start(&mut shop.project.command(&["up"]));
     browser.shows(".change", "hoist up");
     browser.shows(".tiles a", "old");
     browser.shows(".tiles .stopping", "web.");
     shop.examine("rollout");
+    in_old_replicas(&["rm", "/tmp/hold"]);
     up.wait().succeeds();
     println!("a revision is shown after {:?}", browser.shows("pre", "DB_PASSWORD"));
 }
