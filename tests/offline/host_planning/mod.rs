@@ -338,6 +338,16 @@ fn new_host_is_planned_with_the_processor_of_the_pool() {
 }
 
 #[test]
+fn hosts_that_have_yet_to_join_are_planned_with_their_names_as_labels() {
+    let mut observed = Observation::default();
+    apply_host_changes(&mut observed, &changes(2, &[host(1, "debian:12")]));
+    let nodes = observed.cluster.unwrap().nodes;
+    let names = (nodes.iter()).map(|node| [labels::GROUP, labels::HOST].map(|key| node.labels.get(key).cloned()));
+    let expected = [["lab", "lab-1"], ["lab", "lab-2"]].map(|names| names.map(|name| Some(name.to_owned())));
+    assert_eq!(Vec::from_iter(names), expected);
+}
+
+#[test]
 fn node_without_host_name_is_not_ready() {
     let found = changes(1, &[host(1, "debian:12")]);
     let nameless = ObservedNode {

@@ -3,6 +3,7 @@
 use super::CheckedProject;
 use crate::findings::Findings;
 use crate::model::glance;
+use crate::reserved_labels::is_reserved;
 use crate::tree::{Entry, Node};
 use crate::typed::read::{entries, list};
 
@@ -146,7 +147,9 @@ fn constraints(whole: &CheckedProject<'_>, service: &Node, findings: &mut Findin
             }
             continue;
         };
-        let Some(label) = left.trim().strip_prefix("node.labels.") else {
+        let label = left.trim().strip_prefix("node.labels.");
+        // Hoist sets its own labels, and no group may.
+        let Some(label) = label.filter(|label| !is_reserved(label)) else {
             continue;
         };
         let values = groups

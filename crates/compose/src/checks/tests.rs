@@ -145,14 +145,15 @@ fn constraint_without_matching_group_label_causes_warning() {
     image: x
     deploy:
       placement:
-        constraints: [node.labels.tier == web, node.labels.disk==ssd, node.labels.disk == hdd, node.role != manager]
+        constraints: [node.labels.tier == web, node.labels.disk==ssd, node.labels.disk == hdd, node.role != manager,
+          node.labels.dev.hoist.host == g-1]
 x-hosts: {g: {local: {}, labels: {disk: ssd}}}
 x-pool: {managers: 2}
 ";
     let expected = [
         "6:23 no group of `x-hosts` has the label `tier` [set it in `labels` of a group, or on a single host with `hoist hosts label`]",
         "6:71 no group of `x-hosts` has the label `disk` with the value `hdd` [set it in `labels` of a group, or on a single host with `hoist hosts label`]",
-        "8:20 a cluster with 2 managers tolerates no more failures than one with 1",
+        "9:20 a cluster with 2 managers tolerates no more failures than one with 1",
     ];
     assert_eq!(warnings(text), expected);
     let text =

@@ -8,8 +8,8 @@ use indexmap::IndexMap;
 use crate::resources::host_data::{RetainedHost, why_removed};
 use crate::resources::images;
 use crate::{Action, Note, Plan, Reason, Step};
-use hoist_engine::Observation;
 use hoist_engine::observation::{Cluster, ObservedNode};
+use hoist_engine::{Observation, labels};
 use hoist_hosts::groups::HostDifference;
 use hoist_hosts::{Host, ProviderKind, ResourceAction, ResourceChange};
 
@@ -187,7 +187,12 @@ pub fn nodes_after_start(nodes: &[ObservedNode], difference: &HostDifference) ->
                 reachable: node.reachable.map(|_| true),
                 ..node.clone()
             },
-            _ => assumed(&host.name, &host.labels, likely_architecture(nodes, difference)),
+            _ => assumed(
+                &host.name,
+                &host.group,
+                &host.labels,
+                likely_architecture(nodes, difference),
+            ),
         });
     kept.chain(started).collect()
 }
@@ -201,14 +206,14 @@ pub fn apply_host_changes(observed: &mut Observation, difference: &HostDifferenc
     let wanted = difference
         .keep
         .iter()
-        .map(|host| (&host.name, &host.labels))
-        .chain(difference.create.iter().map(|request| (&request.name, &request.labels)));
-    let wanted: BTreeMap<&String, &BTreeMap<String, String>> = wanted.collect();
+        .map(|host| (&host.name, (&host.group, &host.labels)))
+        .chain((difference.create.iter()).map(|request| (&request.name, (&request.group, &request.labels))));
+    let wanted: BTreeMap<&String, (&String, &BTreeMap<String, String>)> = wanted.collect();
     let architecture = likely_architecture(nodes, difference);
     let missing: Vec<ObservedNode> = wanted
         .iter()
         .filter(|(name, _)| !nodes.iter().any(|node| node.host_name() == name.as_str()))
-        .map(|(name, labels)| assumed(name, labels, architecture))
+        .map(|(name, (group, of_group))| assumed(name, group, of_group, architecture))
         .collect();
     nodes.extend(missing);
     for node in nodes {
@@ -255,10 +260,11 @@ fn likely_architecture<'a>(nodes: &'a [ObservedNode], difference: &HostDifferenc
     }
 }
 
-fn assumed(name: &str, labels: &BTreeMap<String, String>, architecture: &str) -> ObservedNode {
+fn assumed(name: &str, group: &str, of_group: &BTreeMap<String, String>, architecture: &str) -> ObservedNode {
+    let names = [(labels::HOST, name), (labels::GROUP, group)].map(|(key, value)| (key.to_owned(), value.to_owned()));
     ObservedNode {
         name: name.to_owned(),
-        labels: labels.clone(),
+        labels: of_group.clone().into_iter().chain(names).collect(),
         manager: false,
         ready: true,
         active: true,
