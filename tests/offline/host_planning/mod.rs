@@ -338,7 +338,7 @@ fn new_host_is_planned_with_the_processor_of_the_pool() {
 }
 
 #[test]
-fn hosts_that_have_yet_to_join_are_planned_with_their_names_as_labels() {
+fn new_hosts_are_planned_with_their_names_as_labels() {
     let mut observed = Observation::default();
     apply_host_changes(&mut observed, &changes(2, &[host(1, "debian:12")]));
     let nodes = observed.cluster.unwrap().nodes;
