@@ -49,7 +49,6 @@ test-soak: ## run the tests that repeat a behaviour under load, with many kills,
 
 lint: ## check format, words, clippy, doc comments, shell scripts and dependencies
 	@setup/packages fuzz
-	@setup/packages npm
 	@setup/lint
 
 docs: ## update the files that are generated from the code

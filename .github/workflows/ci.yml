@@ -24,6 +24,8 @@ jobs:
     steps:
       - uses: actions/checkout@v4
       - run: rustup toolchain install stable --profile minimal --component clippy,rustfmt
+      - uses: actions/setup-node@v7
+        with: {node-version: 26}
       - run: sudo --preserve-env=PATH,HOME make lint
 
   build:

@@ -271,5 +271,5 @@ def work() -> None:
                     paths[balancer.id] = Translator(balancer) if balancer.provider == "ovn" else Proxy(balancer)
                 if not fail(balancer):
                     complete(balancer, paths[balancer.id])
-        except Exception:
+        except Exception:  # noqa: BLE001
             traceback.print_exc()
