@@ -3,7 +3,7 @@
 #
 #   docker build --platform linux/amd64 --tag hoist-controller:0.2.0 --file crates/controller/Dockerfile .
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.100-bookworm AS build
 WORKDIR /source
 COPY . .
 # That file would make rustup download another toolchain.

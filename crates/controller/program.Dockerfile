@@ -1,7 +1,7 @@
 # Builds the program `hoist-controller` for hosts of any of the two platforms, without an emulator.
 # Hoist prints the command if it lacks that program: see docs/reference/install.md.
 
-FROM --platform=$BUILDPLATFORM rust:1.95-bookworm AS build
+FROM --platform=$BUILDPLATFORM rust:1.100-bookworm AS build
 RUN apt-get update && apt-get install --yes --no-install-recommends python3-venv
 WORKDIR /source
 COPY . .

@@ -161,7 +161,7 @@ fn heading(revision: &Revision) -> String {
 fn title(section: &DiffSection) -> String {
     let kind = match section.kind.as_str() {
         "" => "project",
-        kind => kind.strip_suffix('s').unwrap_or(kind),
+        kind => kind.trim_suffix('s'),
     };
     format!("{kind} {}", section.name)
 }

@@ -234,7 +234,7 @@ pub fn event(event: &ContainerEvent, on_pool: bool, as_json: bool) -> String {
         attributes.insert("host".to_owned(), event.host.clone());
     }
     let attributes: Vec<String> = attributes.iter().map(|(key, value)| format!("{key}={value}")).collect();
-    let time = event.at.to_zoned(TimeZone::system()).strftime("%F %T%.6f");
+    let time = event.at.to_zoned_datetime(TimeZone::system()).strftime("%F %T%.6f");
     visible::line(&format!(
         "{time} container {} {} ({})",
         event.action,

@@ -89,7 +89,7 @@ impl LogPrinter {
             self.output.raw(stream, &format!("{prefix}{}\n", line.text));
         } else {
             // Containers with a terminal end their lines with a carriage return too.
-            let text = line.text.strip_suffix('\r').unwrap_or(&line.text);
+            let text = line.text.trim_suffix('\r');
             self.output.log(stream, &format!("{prefix}{text}\n"));
         }
     }

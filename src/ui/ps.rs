@@ -37,7 +37,7 @@ pub fn table(rows: &[ReplicaStatus], on_pool: bool, whole: bool) -> String {
 pub fn json(rows: &[ReplicaStatus], project: &str, whole: bool) -> String {
     json_lines(rows.iter().map(|row| {
         let container = &row.container;
-        let created = Timestamp::from_second(container.created).unwrap_or_default().to_zoned(TimeZone::system());
+        let created = Timestamp::from_second(container.created).unwrap_or_default().to_zoned_datetime(TimeZone::system());
         let mounts: Vec<String> = container.details.mounts.iter().map(|mount| shortened(mount, 15, whole)).collect();
         let networks: Vec<&str> = container.networks.keys().map(String::as_str).collect();
         let all_ports = row.ports();

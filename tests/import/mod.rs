@@ -32,7 +32,7 @@ const SETTINGS: [&str; 3] = ["from", "environment", "answers"];
 fn imported(sections: &[(&str, String)]) -> Result<Imported, Vec<Diagnostic>> {
     let find = |name: &str| body(sections, name);
     let read = |path: &Path| {
-        let path = path.strip_prefix("/srv/imported").unwrap_or(path);
+        let path = path.trim_prefix("/srv/imported");
         let body = find(&format!("files/{}", path.display()));
         body.map(|body| body.as_bytes().to_vec())
             .ok_or_else(|| io::Error::from(io::ErrorKind::NotFound))

@@ -73,7 +73,7 @@ pub fn parse_with_warnings(
 /// Returns a warning if a line seems to end with a carriage return alone. For docker compose, that ends no line.
 pub(crate) fn lone_return(name: &str, text: &str) -> Option<Diagnostic> {
     let starts_variable = |rest: &str| {
-        let rest = rest.strip_prefix("export ").unwrap_or(rest);
+        let rest = rest.trim_prefix("export ");
         let after = rest.trim_start_matches(is_name_character);
         after.len() < rest.len() && after.starts_with('=')
     };

@@ -121,7 +121,7 @@ fn hosts(node: &Node, key: &str, findings: &mut Findings) -> Vec<String> {
 
 /// Returns whether a host name is valid in a `Host` header. Its first label may be `*`.
 pub fn is_host(text: &str) -> bool {
-    let name = text.strip_prefix("*.").unwrap_or(text);
+    let name = text.trim_prefix("*.");
     let label = |label: &str| {
         !label.is_empty()
             && label.len() <= 63

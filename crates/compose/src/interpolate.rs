@@ -272,7 +272,7 @@ impl<'t> Expression<'t> {
     fn braced(form: &'t str) -> Self {
         let length = balanced_length(form).unwrap_or(form.len());
         let (name, rest) = form[2..length - 1].split_at(name_length(&form[2..]));
-        let rest = rest.strip_prefix(':').unwrap_or(rest);
+        let rest = rest.trim_prefix(':');
         let (operator, word) = rest.split_at(rest.len().min(1));
         Expression {
             name,
@@ -324,7 +324,7 @@ fn braced_length(body: &str) -> Result<usize, &'static str> {
     if rest.is_empty() {
         return Err("the closing `}` is missing");
     }
-    let operator = rest.strip_prefix(':').unwrap_or(rest);
+    let operator = rest.trim_prefix(':');
     if !operator.starts_with(['-', '+', '?']) {
         return Err("the name must be followed by `}` or one of `:-` `-` `:?` `?` `:+` `+`");
     }

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use croner::parser::{CronParser, FixedTimeRule, Seconds, Year};
 use croner::{CivilDate, CivilDateTime, CivilTime, Cron, CronDateTime, CronError, Resolution, Weekday};
 use jiff::tz::{TimeZone, TimeZoneDatabase};
-use jiff::{SignedDuration, Timestamp, Zoned, civil};
+use jiff::{SignedDuration, Timestamp, ZonedDateTime, civil};
 
 /// The times at which a job runs.
 ///
@@ -50,7 +50,7 @@ impl Schedule {
 
     /// Returns the first time after this one, in seconds since 1970.
     pub fn next_after(&self, time: i64) -> Option<i64> {
-        let start = LocalTime(Timestamp::from_second(time).ok()?.to_zoned(self.zone.clone()));
+        let start = LocalTime(Timestamp::from_second(time).ok()?.to_zoned_datetime(self.zone.clone()));
         Some(
             self.cron
                 .find_next_occurrence(&start, false)
@@ -64,7 +64,7 @@ impl Schedule {
 
 /// The feature `jiff` of croner is for another major version of jiff.
 #[derive(Clone)]
-struct LocalTime(Zoned);
+struct LocalTime(ZonedDateTime);
 
 impl CronDateTime for LocalTime {
     fn to_civil(&self) -> CivilDateTime {
@@ -84,7 +84,7 @@ impl CronDateTime for LocalTime {
     fn resolve_civil(&self, shown: CivilDateTime) -> Result<Resolution<Self>, CronError> {
         let resolve = || -> Result<_, jiff::Error> {
             let shown: civil::DateTime = shown.to_string().parse()?;
-            let both = self.0.time_zone().to_ambiguous_zoned(shown);
+            let both = self.0.time_zone().to_ambiguous_zoned_datetime(shown);
             Ok(match (both.clone().earlier()?, both.later()?) {
                 (first, _) if first.datetime() != shown => Resolution::Gap,
                 (first, last) if first == last => Resolution::Single(LocalTime(first)),

@@ -22,7 +22,7 @@ impl Source {
         let text = text.as_ref();
         Source {
             name: name.into(),
-            text: text.strip_prefix(BYTE_ORDER_MARK).unwrap_or(text).into(),
+            text: text.trim_prefix(BYTE_ORDER_MARK).into(),
             trail: Vec::new(),
         }
     }

@@ -123,7 +123,7 @@ fn decimal(value: u128, unit: u128) -> String {
 pub fn parse_bytes(text: &str) -> Option<i64> {
     let last = text.rfind(|c: char| c.is_ascii_digit() || c == '.' || c == ' ')?;
     let (number, unit) = text.split_at(last + 1);
-    let number = number.strip_suffix(' ').unwrap_or(number);
+    let number = number.trim_suffix(' ');
     let size = parse_float(number).filter(|size| *size >= 0.0)?;
     let unit = unit.to_ascii_lowercase();
     let power = match unit.as_str() {

@@ -151,7 +151,7 @@ impl Program {
         archive.sparse(false);
         archive.append_path_with_name(&self.path, format!("bin/{NAME}"))?;
         for (place, library) in places(self.libraries()?) {
-            archive.append_path_with_name(library, place.strip_prefix("/").unwrap_or(&place))?;
+            archive.append_path_with_name(library, place.trim_prefix("/"))?;
         }
         let archive = archive.into_inner()?;
         Ok((

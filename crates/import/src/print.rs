@@ -155,7 +155,7 @@ fn with_required_variables(text: &str, names: &BTreeSet<String>) -> String {
             .unwrap_or(name.len());
         let (name, behind) = name.split_at(length);
         let behind = if braced.is_some() {
-            behind.strip_prefix(":-").unwrap_or(behind).strip_prefix('}')
+            behind.trim_prefix(":-").strip_prefix('}')
         } else {
             Some(behind)
         };

@@ -147,7 +147,15 @@ pub fn service(claims: &[Claim], duties: &Duties, nodes: &[ObservedNode]) -> Opt
     }
     // A new host needs the image, and a new version of Hoist brings a new program.
     let ids = BTreeSet::from_iter(nodes.iter().map(|node| &node.id));
-    let hash = digest::of(&(&spec, image, ids, duties.is_empty(), env!("CARGO_PKG_VERSION"), EDITION));
+    let stored = crate::swarm::stored_spec::json(&spec);
+    let hash = digest::of(&(
+        stored,
+        image,
+        ids,
+        duties.is_empty(),
+        env!("CARGO_PKG_VERSION"),
+        EDITION,
+    ));
     spec.labels
         .get_or_insert_default()
         .insert(labels::CONFIG_HASH.to_owned(), hash);

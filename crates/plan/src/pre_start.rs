@@ -121,7 +121,7 @@ pub(crate) fn as_service(project: &Project, service: &Service, planned: &Service
         env: (process.env).map(|all| all.iter().map(|one| placeholders::escaped(one)).collect()),
         user: process.user,
         dir: process.working_dir,
-        health_check: Some(engine_types::no_healthcheck()),
+        healthcheck: Some(engine_types::no_healthcheck()),
         groups: replica.groups.filter(|_| entry.image.is_none()),
         mounts: replica.mounts,
         configs: replica.configs,

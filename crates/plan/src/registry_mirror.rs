@@ -13,6 +13,7 @@ use super::resources::encryption;
 use super::{Action, ServicePlan, digest, ingress};
 use crate::resources::networks;
 use crate::swarm::spec_parts;
+use crate::swarm::stored_spec;
 use hoist_engine::observation::{Cluster, ObservedService, ObservedTask, TaskState};
 use hoist_engine::{labels, models};
 
@@ -119,7 +120,7 @@ fn service(
         ..Default::default()
     };
     let mut all = own_labels();
-    all.insert(labels::CONFIG_HASH.to_owned(), digest::of(&spec));
+    all.insert(labels::CONFIG_HASH.to_owned(), digest::of(&stored_spec::json(&spec)));
     spec.labels = Some(all);
     crate::engine_types::rotate_logs(&mut spec);
     ServicePlan::new(name, image, spec, replicas.map(u64::from))

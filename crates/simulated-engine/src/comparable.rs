@@ -60,7 +60,7 @@ fn collect_names(value: &Value, names: &mut HashMap<String, String>) {
         Value::Array(items) => items.iter().for_each(|item| collect_names(item, names)),
         Value::Object(fields) => {
             if let Some((id, name)) = identity(fields) {
-                let id = id.strip_prefix("sha256:").unwrap_or(id);
+                let id = id.trim_prefix("sha256:");
                 if let Some(short) = id.get(..12) {
                     names.insert(short.to_owned(), name.clone());
                 }

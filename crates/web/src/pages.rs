@@ -129,7 +129,7 @@ fn size(bytes: f64) -> String {
 
 fn time(text: &str) -> String {
     let local = |time: Timestamp| {
-        time.to_zoned(jiff::tz::TimeZone::system())
+        time.to_zoned_datetime(jiff::tz::TimeZone::system())
             .strftime("%Y-%m-%d %H:%M %Z")
             .to_string()
     };

@@ -84,7 +84,7 @@ pub async fn patch(
 
 /// Parses one to three numbers with dots between them. Accepts `.*` after them, as the file does.
 fn parse_version(text: &str) -> Result<String, String> {
-    let version = text.strip_suffix(".*").unwrap_or(text);
+    let version = text.trim_suffix(".*");
     let is_number = |part: &str| part.parse::<u32>().is_ok_and(|number| number.to_string() == part);
     let parts: Vec<&str> = version.split('.').collect();
     if parts.len() > 3 || !parts.iter().all(|part| is_number(part)) {

@@ -82,7 +82,7 @@ fn instructions(dockerfile: &str) -> Vec<Vec<String>> {
     let mut lines = lines.filter(|line| !line.is_empty() && !line.trim_start().starts_with('#'));
     let (mut all, mut joined) = (Vec::new(), String::new());
     while let Some(line) = lines.next() {
-        joined.push_str(line.strip_suffix(escape).unwrap_or(line));
+        joined.push_str(line.trim_suffix(escape));
         if line.ends_with(escape) {
             continue;
         }

@@ -17,7 +17,7 @@ pub fn yaml(data: &Value) -> String {
 
 /// Returns the text with the keys of a mapping; `None` if that would change anything else.
 pub fn insert(text: &str, keys: &Value) -> Option<String> {
-    let body = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let body = text.trim_prefix('\u{feff}');
     let header = body.split_inclusive('\n').take_while(|line| !has_content(line));
     let (head, rest) = text.split_at(text.len() - body.len() + header.map(str::len).sum::<usize>());
     let root = indentation(rest);

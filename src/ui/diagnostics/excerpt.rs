@@ -111,7 +111,7 @@ fn line_around(text: &str, at: usize) -> Range<usize> {
 /// Returns a line's text without the carriage return of a Windows line break.
 fn content<'a>(text: &'a str, line: &Range<usize>) -> &'a str {
     let line = &text[line.clone()];
-    line.strip_suffix('\r').unwrap_or(line)
+    line.trim_suffix('\r')
 }
 
 /// Returns the line, or the part of at most `width` columns around the marked span, with `…` for

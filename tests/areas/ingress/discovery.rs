@@ -17,10 +17,7 @@ fn start(name: &str, health: Option<&str>) -> Cleanup {
     let system = system(&[web], 1).unwrap().unwrap();
     let config = system.configs.iter().find(|own| own.content.contains("stats socket"));
     let container = system.routers.spec.task_template.unwrap().container_spec.unwrap();
-    let (command, check) = (
-        container.command.unwrap(),
-        container.health_check.unwrap().test.unwrap(),
-    );
+    let (command, check) = (container.command.unwrap(), container.healthcheck.unwrap().test.unwrap());
     let script = r#"printf '%s\n' "$0" >/tmp/config; printf 'set -- 8404 "$@"\n%s' "$1" >/tmp/healthcheck
         mkdir /run/routers; echo 127.0.0.2 >/tmp/address; : >/tmp/accepted
         printf %s "$2" >/tmp/replicas.pl; perl /tmp/replicas.pl &

@@ -164,7 +164,9 @@ impl Ca {
             .unwrap();
         let (port, proxy) = (listener.local_addr().unwrap().port(), Arc::default());
         let key = own.signing_key.serialize_der().try_into().unwrap();
-        let tls = rustls::ServerConfig::builder()
+        let tls = rustls::ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
             .with_no_client_auth()
             .with_single_cert(vec![own.cert.der().clone()], key);
         runtime.spawn(serve(

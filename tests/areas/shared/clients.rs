@@ -40,9 +40,12 @@ impl Clients {
             roots
                 .add(CertificateDer::from_pem_slice(site.ca.root.as_bytes()).unwrap())
                 .unwrap();
-            let mut tls = rustls::ClientConfig::builder()
-                .with_root_certificates(roots)
-                .with_no_client_auth();
+            let mut tls =
+                rustls::ClientConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+                    .with_safe_default_protocol_versions()
+                    .unwrap()
+                    .with_root_certificates(roots)
+                    .with_no_client_auth();
             tls.alpn_protocols = vec![if is_h2 { "h2".into() } else { "http/1.1".into() }];
             tls.resumption = rustls::client::Resumption::disabled();
             let (tls, address, tally) = (Arc::new(tls).into(), host.address.clone(), Arc::clone(&tally));

@@ -132,7 +132,7 @@ fn container(comparison: &mut ImportComparison<'_>, name: &str, properties: &Nod
         let Some(host) = entry.value.scalar_text() else {
             continue;
         };
-        let port = port.strip_suffix("/tcp").unwrap_or(port);
+        let port = port.trim_suffix("/tcp");
         let holds = ports.iter().any(|found| {
             let part = |key: &str| found.get(key).and_then(Node::scalar_text).unwrap_or_default();
             found.scalar_text().as_deref() == Some(&format!("{host}:{port}"))

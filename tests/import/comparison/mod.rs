@@ -232,7 +232,7 @@ fn resolved(text: &str, values: &VariableValues) -> String {
             (Some(_), None) => {}
             // Names that shells set have a prefix in the result.
             (None, None) if !name.is_empty() => {
-                output.push_str(&format!("<{}>", name.strip_prefix("STACK_").unwrap_or(name)));
+                output.push_str(&format!("<{}>", name.trim_prefix("STACK_")));
             }
             (None, None) => output.push('$'),
         }

@@ -159,7 +159,7 @@ impl ServiceComparison<'_> {
                 }
             }
             "ports" => {
-                let plain = |text: &str| text.strip_suffix("/tcp").unwrap_or(text).to_owned();
+                let plain = |text: &str| text.trim_suffix("/tcp").to_owned();
                 let given: Vec<String> = found.get(key).map(result_texts).unwrap_or_default();
                 let given: Vec<String> = given.iter().map(|port| plain(port)).collect();
                 for (port, item) in items(node) {

@@ -135,7 +135,7 @@ fn reason(log: &str, kind: FailureKind) -> String {
         (.., Some(last)) => last.to_string(),
         (.., None) => "`ssh` failed without output".to_string(),
     };
-    line.strip_prefix("ssh: ").unwrap_or(&line).to_string()
+    line.trim_prefix("ssh: ").to_string()
 }
 
 #[cfg(test)]

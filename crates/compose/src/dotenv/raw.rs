@@ -21,8 +21,8 @@ pub fn parse_raw(
     let source = Arc::new(Source::new(name, text));
     let mut start = 0;
     for line in source.text.split_inclusive('\n') {
-        let content = line.strip_suffix('\n').unwrap_or(line);
-        let content = content.strip_suffix('\r').unwrap_or(content);
+        let content = line.trim_suffix('\n');
+        let content = content.trim_suffix('\r');
         let statement = content.trim_start();
         let at = start + content.len() - statement.len();
         start += line.len();

@@ -109,7 +109,7 @@ fn integer(text: &str) -> Option<Value> {
 /// Parses a decimal number that fits into 64 bits:
 /// `[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?`.
 fn float(text: &str) -> Option<Value> {
-    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
+    let unsigned = text.trim_prefix(['-', '+']);
     let (mantissa, exponent) = match unsigned.find(['e', 'E']) {
         Some(at) => (&unsigned[..at], Some(&unsigned[at + 1..])),
         None => (unsigned, None),
@@ -118,7 +118,7 @@ fn float(text: &str) -> Option<Value> {
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
     let is_mantissa = all_digits(whole) && all_digits(fraction) && !(whole.is_empty() && fraction.is_empty());
     let is_exponent = exponent.is_none_or(|exponent| {
-        let digits = exponent.strip_prefix(['-', '+']).unwrap_or(exponent);
+        let digits = exponent.trim_prefix(['-', '+']);
         !digits.is_empty() && all_digits(digits)
     });
     let value: f64 = (is_mantissa && is_exponent).then(|| text.parse().ok())??;

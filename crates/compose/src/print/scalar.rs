@@ -119,7 +119,7 @@ fn reads_as_something_else(text: &str) -> bool {
 /// of any size, invalid dates, merge keys and default keys. Source: the tables of
 /// <https://yaml.org/type/>.
 fn is_typed_in_yaml_1_1(text: &str) -> bool {
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let unsigned = text.trim_prefix(['+', '-']);
     let only_underscores = |prefix: &str| {
         let digits = unsigned.strip_prefix(prefix);
         digits.is_some_and(|digits| !digits.is_empty() && digits.bytes().all(|byte| byte == b'_'))
@@ -133,13 +133,13 @@ fn is_typed_in_yaml_1_1(text: &str) -> bool {
 fn is_number(text: &str) -> bool {
     // Go treats numbers that are too large for a float as strings.
     let is_finite = |text: &str| text.parse().is_ok_and(f64::is_finite);
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let unsigned = text.trim_prefix(['+', '-']);
     let decimal = !unsigned.starts_with("0") || !unsigned.contains(['x', 'X', 'o', 'O', 'b', 'B']);
     has_the_form_of_a_number(text) && (!decimal || is_finite(unsigned))
 }
 
 fn has_the_form_of_a_number(text: &str) -> bool {
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let unsigned = text.trim_prefix(['+', '-']);
     let lower = unsigned.to_ascii_lowercase();
     for (prefix, radix) in [("0x", 16), ("0o", 8), ("0b", 2)] {
         if let Some(digits) = lower.strip_prefix(prefix) {
@@ -157,7 +157,7 @@ fn has_the_form_of_a_number(text: &str) -> bool {
         None => !mantissa.is_empty() && digits(mantissa),
     };
     let exponent_fits = exponent.is_none_or(|exponent| {
-        let exponent = exponent.strip_prefix(['+', '-']).unwrap_or(exponent);
+        let exponent = exponent.trim_prefix(['+', '-']);
         !exponent.is_empty() && digits(exponent)
     });
     mantissa_fits && exponent_fits
@@ -165,7 +165,7 @@ fn has_the_form_of_a_number(text: &str) -> bool {
 
 /// Returns whether a text is a base-60 number of YAML 1.1, such as `190:20:30`.
 fn is_base_60(text: &str) -> bool {
-    let text = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let text = text.trim_prefix(['+', '-']);
     let mut parts = text.split(':');
     let first = parts.next().unwrap_or_default();
     let first_fits = first.starts_with(|c: char| c.is_ascii_digit())
@@ -229,7 +229,7 @@ fn block(text: &str, indent: usize, variant: YamlVariant) -> String {
         Some(rest) if rest.is_empty() || rest.ends_with('\n') => output.push('+'),
         Some(_) => {}
     }
-    let body = text.strip_suffix('\n').unwrap_or(text);
+    let body = text.trim_suffix('\n');
     for line in body.split('\n') {
         output.push('\n');
         if !line.is_empty() {

@@ -114,7 +114,7 @@ impl Name<'_> {
     /// Returns the name, that of its mark, and that of the marks of storage format 9, which have one address each.
     fn places(self) -> [String; 3] {
         let Name { name, zone, .. } = self;
-        let relative = name.strip_suffix(zone).unwrap_or(name).replace('*', "_wildcard");
+        let relative = name.trim_suffix(zone).replace('*', "_wildcard");
         let former = match name.strip_prefix("*.") {
             Some(rest) => format!("_hoist-wildcard.{rest}"),
             None => format!("_hoist.{name}"),

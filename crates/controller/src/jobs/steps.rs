@@ -157,7 +157,7 @@ impl Job<'_> {
             ..Default::default()
         });
         // The image may have the healthcheck of a server.
-        task.container_spec.get_or_insert_default().health_check = Some(models::HealthConfig {
+        task.container_spec.get_or_insert_default().healthcheck = Some(models::HealthConfig {
             test: Some(vec!["NONE".to_owned()]),
             ..Default::default()
         });

@@ -134,7 +134,7 @@ pub(super) fn of_hosts(figures: &Figures, observed: &Observation) -> Vec<Problem
 
 /// Returns the engines that have answered an observation. `None` if the pool has no routers.
 pub(super) fn sources(engines: &Engines, observed: &Observation) -> Option<Engines> {
-    let mut own = Some(engines).filter(|_| !observed.ingress.system.is_empty())?.clone();
+    let mut own = (!observed.ingress.system.is_empty()).then(|| engines.clone())?;
     own.hosts.retain(|host, _| observed.images.contains_key(host));
     Some(own)
 }

@@ -44,7 +44,7 @@ impl<'a> Run<'a> {
         let mut on = ServiceSteps {
             session,
             observed,
-            plan: Some(plan).filter(|_| !change.runs_own_steps),
+            plan: (!change.runs_own_steps).then_some(plan),
             context,
             command_step: change.command_step,
             kills: change.kills.clone(),

@@ -324,7 +324,7 @@ fn has_healthcheck(planned: &ServicePlan) -> bool {
         .as_ref()
         .and_then(|task| task.container_spec.as_ref());
     container
-        .and_then(|container| container.health_check.as_ref())
+        .and_then(|container| container.healthcheck.as_ref())
         .and_then(|check| check.test.as_ref())
         .is_some_and(|test| test.first().is_some_and(|word| word != "NONE"))
 }

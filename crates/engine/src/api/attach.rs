@@ -1,7 +1,6 @@
 //! Connects to the standard streams of a process in a container.
 //!
-//! bollard guesses from the first byte whether output has frames, which damages the output of a
-//! terminal. In this module, the caller specifies whether there is a terminal.
+//! Output has frames unless the process has a terminal. The caller specifies whether there is one.
 
 use std::io::{self, ErrorKind};
 

@@ -195,10 +195,10 @@ impl Engine {
         listen: &str,
     ) -> Result<(), EngineError> {
         let request = models::SwarmJoinRequest {
-            listen_addr: Some(listen.to_owned()),
+            listen_addr: listen.to_owned(),
             advertise_addr: Some(advertise.to_owned()),
-            remote_addrs: Some(managers.to_vec()),
-            join_token: Some(token.to_owned()),
+            remote_addrs: managers.to_vec(),
+            join_token: token.to_owned(),
             ..models::SwarmJoinRequest::default()
         };
         self.with_timeout(JOIN_TIMEOUT)

@@ -104,6 +104,7 @@ impl Engine {
         self.docker
             .start_container(container, None::<StartContainerOptions>)
             .await
+            .map(drop)
             .map_err(self.failed(format!("start container `{container}`")))
     }
 
@@ -119,6 +120,7 @@ impl Engine {
             .docker
             .stop_container(container, Some(options))
             .await
+            .map(drop)
             .map_err(self.failed(format!("stop container `{container}`")))
     }
 

@@ -3,7 +3,7 @@
 use std::io;
 use std::time::Duration;
 
-use bollard::query_parameters::ImportImageOptions;
+use bollard::query_parameters::{ExportImageOptions, ImportImageOptions};
 use bytes::Bytes;
 use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt, TryStreamExt};
@@ -17,7 +17,10 @@ const TIMEOUT: Duration = Duration::from_secs(4 * 3600);
 impl Engine {
     /// Returns the archive of an image. With an id, the archive contains no names.
     pub fn export_archive(&self, image: &str) -> BoxStream<'static, io::Result<Bytes>> {
-        let chunks = self.with_timeout(TIMEOUT).docker.export_image(image);
+        let chunks = self
+            .with_timeout(TIMEOUT)
+            .docker
+            .export_image(image, None::<ExportImageOptions>);
         chunks.map_err(|error| io::Error::other(cause_chain(&error))).boxed()
     }
 

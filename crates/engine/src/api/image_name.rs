@@ -114,7 +114,7 @@ impl ImageName {
         match &self.parts {
             Parts::Id(_) => None,
             Parts::Named { registry, path, .. } if registry == "docker.io" => {
-                Some(path.strip_prefix("library/").unwrap_or(path).to_owned())
+                Some(path.trim_prefix("library/").to_owned())
             }
             Parts::Named { registry, path, .. } => Some(format!("{registry}/{path}")),
         }
@@ -210,7 +210,7 @@ impl Parts {
 }
 
 fn image_id(name: &str) -> Option<String> {
-    let digits = name.strip_prefix("sha256:").unwrap_or(name);
+    let digits = name.trim_prefix("sha256:");
     let is_id = digits.len() == 64 && digits.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     is_id.then(|| format!("sha256:{digits}"))
 }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use bollard::query_parameters::{
-    CreateImageOptions, ListImagesOptions, PushImageOptions, RemoveImageOptions, TagImageOptions,
+    CreateImageOptions, InspectImageOptions, ListImagesOptions, PushImageOptions, RemoveImageOptions, TagImageOptions,
 };
 use futures_util::StreamExt;
 
@@ -128,7 +128,7 @@ impl Engine {
     /// and healthcheck.
     pub async fn inspect_image(&self, name: &str) -> Result<models::ImageInspect, EngineError> {
         self.docker
-            .inspect_image(name)
+            .inspect_image(name, None::<InspectImageOptions>)
             .await
             .map_err(self.failed(format!("inspect image `{name}`")))
     }

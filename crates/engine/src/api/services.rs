@@ -35,7 +35,7 @@ impl Engine {
     /// design and must never be healed or moved, so only the label [`RUN`] lists them.
     pub async fn services(&self, labels: &[&str]) -> Result<Vec<ObservedService>, EngineError> {
         let listed: Vec<models::Service> = self
-            .read("list services", listing("/services", &[("label", labels)]))
+            .get_json("list services", listing("/services", &[("label", labels)]))
             .await?;
         let mut all = self.verified_services(listed.into_iter().map(observed_service), labels);
         all.retain(|found| labels.contains(&RUN) || !found.labels.contains_key(RUN));
@@ -46,7 +46,7 @@ impl Engine {
     pub async fn service(&self, service: &str) -> Result<Option<ObservedService>, EngineError> {
         let action = format!("inspect service `{service}`");
         match self
-            .read(&action, RequestTarget::new(format!("/services/{service}")))
+            .get_json(&action, RequestTarget::new(format!("/services/{service}")))
             .await
         {
             Ok(found) => Ok(Some(self.verified_service(observed_service(found)))),
@@ -206,7 +206,7 @@ impl Engine {
 
     async fn list_tasks(&self, pairs: &[(&str, &[&str])]) -> Result<Vec<ObservedTask>, EngineError> {
         // The model is large, so it moves in a box.
-        let mut listed: Vec<Box<models::Task>> = self.read("list tasks", listing("/tasks", pairs)).await?;
+        let mut listed: Vec<Box<models::Task>> = self.get_json("list tasks", listing("/tasks", pairs)).await?;
         listed.sort_by_cached_key(|task| Reverse(time(task.created_at.as_deref())));
         Ok(listed.into_iter().map(|task| observed_task(*task)).collect())
     }
@@ -222,36 +222,12 @@ impl Engine {
         name: &str,
         action: &str,
     ) -> Result<Vec<T>, EngineError> {
-        self.read(action, listing(path, &[("name", &[name])])).await
-    }
-
-    async fn read<T: DeserializeOwned>(&self, action: &str, target: RequestTarget) -> Result<T, EngineError> {
-        let answer = self.get_body(action, target).await?;
-        self.parse_json(action, &name_healthchecks(answer.into()))
+        self.get_json(action, listing(path, &[("name", &[name])])).await
     }
 }
 
 pub(crate) fn listing(path: &str, pairs: &[(&str, &[&str])]) -> RequestTarget {
     RequestTarget::new(path).with("filters", &serde_json::json!(filters(pairs)).to_string())
-}
-
-/// Renames `Healthcheck`, which engines send, to `HealthCheck`. The API's description uses this
-/// name, and so does the model. Without it, a service that is read and sent back would lose its
-/// healthcheck.
-///
-/// Parsing a long list of tasks twice would be slow, so this changes the text. Only a key can match,
-/// because quotes within strings are escaped. Labels and options have no objects as values.
-fn name_healthchecks(mut answer: Vec<u8>) -> Vec<u8> {
-    const KEY: &[u8] = br#""Healthcheck""#;
-    let starts: Vec<usize> = memchr::memmem::find_iter(&answer, KEY).collect();
-    for start in starts {
-        let (key, rest) = answer[start..].split_at_mut(KEY.len());
-        let next = rest.iter().filter(|byte| !byte.is_ascii_whitespace());
-        if next.take(2).eq(b":{") {
-            key.copy_from_slice(br#""HealthCheck""#);
-        }
-    }
-    answer
 }
 
 /// Returns the image of a service.
@@ -329,7 +305,7 @@ fn observed_task(task: models::Task) -> ObservedTask {
         since: seconds(status.timestamp.as_deref()),
         image: spec.and_then(|spec| spec.image.clone()).unwrap_or_default(),
         health_checked: spec
-            .and_then(|spec| spec.health_check.as_ref()?.test.as_ref())
+            .and_then(|spec| spec.healthcheck.as_ref()?.test.as_ref())
             .is_some_and(|test| test.first().is_some_and(|word| word != "NONE")),
         spec: whole,
         labels,
@@ -463,22 +439,11 @@ mod tests {
             {"ID": "a", "Spec": {"TaskTemplate": {"ContainerSpec": {"Image": "x", "Healthcheck": {"Test": ["CMD", "true"]}}}}},
             {"ID": "b", "Spec": {"ContainerSpec": {"Image": "x", "Healthcheck": {"Test": ["CMD", "true"]}}}},
         ]);
-        let answer: Value = serde_json::from_slice(&name_healthchecks(format!("{answer:#}").into())).unwrap();
         let service: models::Service = serde_json::from_value(answer[0].clone()).unwrap();
         let task: models::Task = serde_json::from_value(answer[1].clone()).unwrap();
         let container = service.spec.unwrap().task_template.unwrap().container_spec.unwrap();
-        assert!(container.health_check.is_some());
+        assert!(container.healthcheck.is_some());
         assert!(observed_task(task).health_checked);
-    }
-
-    #[test]
-    fn labels_and_texts_are_not_taken_for_healthchecks() {
-        let answer = serde_json::json!({
-            "Labels": {"Healthcheck": "{", "\"Healthcheck": "Healthcheck"},
-            "Args": ["Healthcheck", r#"{"Healthcheck":{}}"#],
-        });
-        let text = answer.to_string().into_bytes();
-        assert_eq!(name_healthchecks(text.clone()), text);
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Lists the addresses that the cluster has assigned to tasks. The engine must be a manager.
 //!
-//! The API's description omits `NetworksAttachments`, so the model of a task does not have it.
+//! The model of a task lacks the ids of its networks: it expects `Id`, but engines send `ID`.
 
 use std::collections::BTreeMap;
 use std::net::Ipv4Addr;

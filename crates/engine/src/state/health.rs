@@ -185,7 +185,7 @@ fn may_complete(service: &ObservedService) -> bool {
     let check = task.and_then(|own| {
         own.container_spec
             .as_ref()?
-            .health_check
+            .healthcheck
             .as_ref()?
             .test
             .as_ref()?

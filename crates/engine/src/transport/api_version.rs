@@ -17,14 +17,9 @@ pub(super) struct ApiVersion(AtomicU32);
 impl ApiVersion {
     /// Puts the version before the path, and returns it.
     pub(super) fn apply<B>(&self, request: &mut Request<B>) -> u32 {
-        let (version, mut parts) = (self.0.load(Ordering::Relaxed), request.uri().clone().into_parts());
+        let version = self.0.load(Ordering::Relaxed);
         if version > 0 {
-            parts.path_and_query = parts
-                .path_and_query
-                .and_then(|path| format!("/v1.{version}{path}").parse().ok());
-            if let Ok(uri) = Uri::from_parts(parts) {
-                *request.uri_mut() = uri;
-            }
+            change_target(request, |target| format!("/v1.{version}{target}"));
         }
         version
     }
@@ -43,5 +38,21 @@ impl ApiVersion {
         self.0.store(agreed, Ordering::Relaxed);
         let is_unknown = sent == 0 && newest > NEWEST && method == Method::GET;
         is_unknown || (sent != agreed && answer.status() == StatusCode::BAD_REQUEST)
+    }
+}
+
+/// Removes the version that bollard puts before every path, whichever versions the engine has.
+pub(super) fn without_default<B>(mut request: Request<B>) -> Request<B> {
+    let default = format!("/v{}", bollard::API_DEFAULT_VERSION);
+    change_target(&mut request, |target| target.trim_prefix(&default).to_owned());
+    request
+}
+
+/// Changes the path and the query of a request.
+fn change_target<B>(request: &mut Request<B>, change: impl FnOnce(&str) -> String) {
+    let mut parts = request.uri().clone().into_parts();
+    parts.path_and_query = (parts.path_and_query).and_then(|target| change(target.as_str()).parse().ok());
+    if let Ok(uri) = Uri::from_parts(parts) {
+        *request.uri_mut() = uri;
     }
 }

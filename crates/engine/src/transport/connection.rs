@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use indexmap::IndexMap;
 
+use super::api_version;
 use super::endpoint::Endpoint;
 use super::http_client::HttpClient;
 use super::managers::{CallRoute, Managers};
@@ -138,7 +139,7 @@ impl Engine {
 fn client(route: CallRoute) -> Result<bollard::Docker, bollard::errors::Error> {
     bollard::Docker::connect_with_custom_transport(
         move |request| {
-            let answer = route.clone().send(request);
+            let answer = route.clone().send(api_version::without_default(request));
             async move { answer.await.map_err(bollard::errors::Error::from) }
         },
         Some(ORIGIN),

@@ -1,7 +1,6 @@
 //! Opens the connections to one engine and keeps them in a pool.
 //!
-//! bollard's own transports open a new connection for each request, and its TLS transport also
-//! trusts the system's CAs. All calls therefore use this module.
+//! bollard's own transports open a new connection for each request. All calls therefore use this module.
 
 use std::error::Error;
 use std::future::Future;
@@ -14,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::{FutureExt, Stream, TryFutureExt};
-use http::{HeaderValue, Request, Response, StatusCode, Uri};
+use http::{Request, Response, StatusCode, Uri};
 use http_body_util::{BodyExt, Either, Full, StreamBody};
 use hyper::body::{Body as _, Frame, Incoming};
 use hyper_util::client::legacy::Client;
@@ -126,9 +125,8 @@ impl HttpClient {
     /// Does the same as [`Self::send`], without regard to early answers.
     pub(super) fn send_now(
         &self,
-        mut request: Request<Body>,
+        request: Request<Body>,
     ) -> impl Future<Output = Result<Response<Incoming>, SendError>> + Send + use<> {
-        repair_credentials(&mut request);
         // Without the query, the headers and the body: they can contain secrets.
         let (host, method, path) = (&self.host, request.method(), request.uri().path());
         let span = tracing::debug_span!("call", %host, %method, %path);
@@ -224,28 +222,6 @@ impl From<SendError> for bollard::errors::Error {
                 message,
             },
             SendError::Silent => std::io::Error::new(io::ErrorKind::TimedOut, error.to_string()).into(),
-        }
-    }
-}
-
-/// Converts credentials to the URL-safe Base64 alphabet, which the Engine API expects. bollard uses
-/// the standard alphabet. The engine would then treat the request as one without credentials.
-fn repair_credentials(request: &mut Request<Body>) {
-    for header in ["x-registry-auth", "x-registry-config"] {
-        if let Some(value) = request.headers_mut().get_mut(header) {
-            let bytes: Vec<u8> = value
-                .as_bytes()
-                .iter()
-                .map(|byte| match byte {
-                    b'+' => b'-',
-                    b'/' => b'_',
-                    other => *other,
-                })
-                .collect();
-            if let Ok(mut repaired) = HeaderValue::from_bytes(&bytes) {
-                repaired.set_sensitive(true);
-                *value = repaired;
-            }
         }
     }
 }

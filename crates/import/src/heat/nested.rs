@@ -120,7 +120,7 @@ fn other_template(
     depth: usize,
     conversion: &mut Conversion,
 ) -> Result<HeatTemplate, String> {
-    let path = Path::new(file.strip_prefix("file://").unwrap_or(file));
+    let path = Path::new(file.trim_prefix("file://"));
     if path.to_string_lossy().contains("://") {
         return Err(format!(
             "Hoist does not download templates; download `{file}`, and use its file name as the type"

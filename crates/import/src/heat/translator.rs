@@ -229,7 +229,7 @@ impl<'a> Translator<'a> {
         }
         ServerOrContainer {
             resource: name.to_owned(),
-            count: Some(count).filter(|_| !is_one),
+            count: (!is_one).then_some(count),
             properties,
         }
     }

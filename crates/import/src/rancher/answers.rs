@@ -304,7 +304,7 @@ impl Answers {
     /// Returns the answer to a question whose name Compose does not allow for a variable. Compose
     /// would read `${db-name}` as the variable `db` with the default `name`.
     fn with_unusual_name(&self, written: &str) -> Option<String> {
-        let name = written.strip_prefix("${")?.strip_suffix('}')?;
+        let name = written.strip_circumfix("${", '}')?;
         let variable = variable_of(name);
         Some(match self.known.get(name).filter(|_| name.contains(UNUSUAL))? {
             CatalogueAnswer::Text(text) if self.fixed.contains(name) => text.replace('$', "$$"),

@@ -105,7 +105,7 @@ pub(crate) fn volumes_from(conversion: &mut Conversion, stack: &Stack, name: &st
     );
     let mut kept = Vec::new();
     for text in values::texts(node, ':') {
-        let plain = text.strip_prefix("container:").unwrap_or(&text);
+        let plain = text.trim_prefix("container:");
         let (from, mode) = plain
             .split_once(':')
             .map_or((plain, None), |(from, mode)| (from, Some(mode)));

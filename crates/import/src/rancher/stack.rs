@@ -119,7 +119,7 @@ impl ServiceKeys {
     /// Reports a service that is not in the output, with all its keys.
     pub(crate) fn dropped(self, name: &str, why: &str, conversion: &mut Conversion) {
         let line = |(key, (_, node)): (&String, &(Place, Node))| {
-            let key = key.strip_prefix(keys::SECOND).unwrap_or(key);
+            let key = key.trim_prefix(keys::SECOND);
             format!("{key}: {}\n", values::shown(node))
         };
         let all: String = self.values.iter().map(line).collect();
@@ -129,7 +129,7 @@ impl ServiceKeys {
     /// Reports the keys that no step took, with this reason or with the reason of each key.
     pub(crate) fn leftover(self, at: &OutputPath, owner: &str, reason: Option<&str>, conversion: &mut Conversion) {
         for (name, (place, node)) in self.values {
-            let plain = name.strip_prefix(keys::SECOND).unwrap_or(&name);
+            let plain = name.trim_prefix(keys::SECOND);
             if keys::IMPLIED
                 .iter()
                 .any(|(key, value)| *key == plain && node.scalar_text().as_deref() == Some(value))

@@ -44,7 +44,7 @@ pub(super) fn name(item: &Value) -> String {
 pub(super) fn name_capabilities(capabilities: &mut Option<Vec<String>>) {
     for capability in capabilities.iter_mut().flatten() {
         let upper = capability.to_ascii_uppercase();
-        *capability = upper.strip_prefix("CAP_").unwrap_or(&upper).to_owned();
+        *capability = upper.trim_prefix("CAP_").to_owned();
     }
 }
 

@@ -43,21 +43,21 @@ const RULES: &[FieldRule] = &[
     value("TaskTemplate.ContainerSpec.StopGracePeriod", "stop_grace_period")
         .unit(FieldUnit::Nanoseconds)
         .or(&["10000000000"]),
-    value("TaskTemplate.ContainerSpec.HealthCheck.Test", "healthcheck.test"),
+    value("TaskTemplate.ContainerSpec.Healthcheck.Test", "healthcheck.test"),
     value(
-        "TaskTemplate.ContainerSpec.HealthCheck.Interval",
+        "TaskTemplate.ContainerSpec.Healthcheck.Interval",
         "healthcheck.interval",
     )
     .unit(FieldUnit::Nanoseconds),
-    value("TaskTemplate.ContainerSpec.HealthCheck.Timeout", "healthcheck.timeout").unit(FieldUnit::Nanoseconds),
-    value("TaskTemplate.ContainerSpec.HealthCheck.Retries", "healthcheck.retries"),
+    value("TaskTemplate.ContainerSpec.Healthcheck.Timeout", "healthcheck.timeout").unit(FieldUnit::Nanoseconds),
+    value("TaskTemplate.ContainerSpec.Healthcheck.Retries", "healthcheck.retries"),
     value(
-        "TaskTemplate.ContainerSpec.HealthCheck.StartPeriod",
+        "TaskTemplate.ContainerSpec.Healthcheck.StartPeriod",
         "healthcheck.start_period",
     )
     .unit(FieldUnit::Nanoseconds),
     value(
-        "TaskTemplate.ContainerSpec.HealthCheck.StartInterval",
+        "TaskTemplate.ContainerSpec.Healthcheck.StartInterval",
         "healthcheck.start_interval",
     )
     .unit(FieldUnit::Nanoseconds),

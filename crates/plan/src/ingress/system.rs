@@ -15,6 +15,7 @@ use super::render::{self, ListenerKind, READY};
 use super::{NAME, address, automatic, redirects};
 use crate::engine_types::{nanoseconds, some_if_any};
 use crate::swarm::spec_parts;
+use crate::swarm::stored_spec;
 use crate::{ServicePlan, digest};
 use hoist_compose::model::Cidr;
 use hoist_engine::observation::{ObservedNode, ObservedService};
@@ -369,7 +370,7 @@ impl SystemService<'_> {
             endpoint_spec: Some(self.endpoint()),
         };
         let mut all = system_labels();
-        all.insert(labels::CONFIG_HASH.to_owned(), digest::of(&spec));
+        all.insert(labels::CONFIG_HASH.to_owned(), digest::of(&stored_spec::json(&spec)));
         spec.labels = Some(all);
         crate::engine_types::rotate_logs(&mut spec);
         spec.update_config = Some(self.update_config(nodes));
@@ -415,7 +416,7 @@ impl SystemService<'_> {
                 // On this signal HAProxy accepts no new connections and finishes the open ones.
                 stop_signal: Some("SIGUSR1".to_owned()),
                 stop_grace_period: Some(nanoseconds(self.drain)),
-                health_check: Some(models::HealthConfig {
+                healthcheck: Some(models::HealthConfig {
                     test: Some(probe.to_vec()),
                     interval: seconds(3),
                     timeout: seconds(limit),

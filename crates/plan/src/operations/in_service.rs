@@ -39,6 +39,7 @@ impl InService {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct PreUpgradeState {
     /// The previous specification. Its image has a digest.
+    #[serde(with = "crate::swarm::stored_spec")]
     pub spec: models::ServiceSpec,
     /// Update settings of the new specification as in the file, without the operator's pace for
     /// this upgrade.

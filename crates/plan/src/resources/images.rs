@@ -114,7 +114,7 @@ pub fn local_image_id(
     image: &ImageName,
 ) -> Option<String> {
     if let Some(exact) = observed.builds.get(image).and_then(|build| build.exact.as_ref()) {
-        return Some(exact.to_string()).filter(|_| !observed.pulled.contains_key(image));
+        return (!observed.pulled.contains_key(image)).then(|| exact.to_string());
     }
     let found = at_builder(observed, builder, image).filter(|_| !observed.pulled.contains_key(image))?;
     (service.build.is_some() || found.digest.is_none()).then(|| found.id.clone())

@@ -11,6 +11,7 @@ pub mod service_spec;
 #[doc(hidden)]
 pub mod slow_stop;
 pub(crate) mod spec_parts;
+pub(crate) mod stored_spec;
 pub mod trial;
 pub(crate) mod update_order;
 pub mod update_pace;

@@ -100,7 +100,7 @@ pub(crate) fn specification(project: &Project, service: &Service, around: &Servi
         networks: None,
         endpoint_spec: Some(endpoint(service, around)),
     };
-    let mut digest = crate::digest::of(&without_number(&spec));
+    let mut digest = crate::digest::of(&super::stored_spec::json(&without_number(&spec)));
     if let Some(hooks) = crate::pre_start::digest(service) {
         digest = crate::digest::of(&(digest, hooks));
     }
@@ -158,13 +158,13 @@ pub(crate) fn drop_image_check(project: &Project, service: &Service, spec: &mut 
         service.job.is_some() || crate::plan_builder::readiness(project, service) == crate::Readiness::Completed;
     if completes && service.healthcheck.is_none() {
         let container = spec_parts::container_mut(spec);
-        container.health_check.get_or_insert_default().test = Some(vec!["NONE".to_owned()]);
+        container.healthcheck.get_or_insert_default().test = Some(vec!["NONE".to_owned()]);
     }
 }
 
 /// Returns whether a service has its healthcheck turned off.
 pub(crate) fn is_unchecked(spec: &models::ServiceSpec) -> bool {
-    let test = spec_parts::container(spec).and_then(|own| own.health_check.as_ref()?.test.as_ref());
+    let test = spec_parts::container(spec).and_then(|own| own.healthcheck.as_ref()?.test.as_ref());
     test.is_some_and(|words| *words == ["NONE"])
 }
 
@@ -305,7 +305,7 @@ fn container(project: &Project, service: &Service, around: &ServiceInputs) -> mo
         mounts: some_if_any(mounts),
         stop_signal: service.stop_signal.clone(),
         stop_grace_period: stop_grace_period(service).map(nanoseconds),
-        health_check: engine_types::healthcheck(service),
+        healthcheck: engine_types::healthcheck(service),
         hosts: some_if_any(
             service
                 .extra_hosts

@@ -52,8 +52,8 @@ struct ImageReference<'a> {
 
 impl ImageReference<'_> {
     fn parse(name: &str) -> ImageReference<'_> {
-        let name = name.strip_prefix("docker.io/").unwrap_or(name);
-        let name = name.strip_prefix("library/").unwrap_or(name);
+        let name = name.trim_prefix("docker.io/");
+        let name = name.trim_prefix("library/");
         let (name, digest) = match name.split_once('@') {
             Some((name, digest)) => (name, Some(digest)),
             None => (name, None),
@@ -132,7 +132,7 @@ impl State {
     /// Returns the image with this name or id.
     pub(super) fn image(&self, host: usize, name: &str) -> Option<&SimulatedImage> {
         let images = &self.hosts[host].images;
-        let id = name.strip_prefix("sha256:").unwrap_or(name);
+        let id = name.trim_prefix("sha256:");
         let listed = ImageReference::parse(name).listed();
         let named = |image: &&SimulatedImage| image.tags.contains(&listed) || image.digests.contains(&listed);
         let by_id = |image: &&SimulatedImage| id.len() >= 4 && image.id["sha256:".len()..].starts_with(id);

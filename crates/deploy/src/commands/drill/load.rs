@@ -143,7 +143,7 @@ impl Load {
             clients.spawn(in_memory::inherited(async move {
                 let (mut ticks, mut requests) = (tokio::time::interval(INTERVAL), JoinSet::new());
                 ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
-                for turn in 0_usize.. {
+                for turn in 0..usize::MAX {
                     ticks.tick().await;
                     while requests.try_join_next().is_some() {}
                     let mut order = addresses.lock().clone();

@@ -194,7 +194,7 @@ impl Saving<'_> {
                 entries,
             } => {
                 let path = Path::new(&source.key);
-                let (path, entries) = (path.strip_prefix(".").unwrap_or(path).to_owned(), entries.clone());
+                let (path, entries) = (path.trim_prefix(".").to_owned(), entries.clone());
                 if let Some(saved) = self.inventory.projects.iter_mut().find(|saved| saved.name == *project) {
                     saved.files.push(SavedSource {
                         path,

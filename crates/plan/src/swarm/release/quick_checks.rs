@@ -49,7 +49,7 @@ fn stated(value: Option<i64>) -> Option<i64> {
 pub fn add(spec: &mut ServiceSpec, of_image: &HealthConfig) {
     let container = spec_parts::container_mut(spec);
     remove(container);
-    let mut own = container.health_check.clone().unwrap_or_default();
+    let mut own = container.healthcheck.clone().unwrap_or_default();
     let merged = HealthConfig {
         test: own.test.clone().or(of_image.test.clone()),
         interval: stated(own.interval).or(of_image.interval),
@@ -70,7 +70,7 @@ pub fn add(spec: &mut ServiceSpec, of_image: &HealthConfig) {
         own.start_period = Some(nanoseconds(interval).saturating_mul(retries));
         keys.push("start_period");
     }
-    container.health_check = Some(own);
+    container.healthcheck = Some(own);
     container
         .labels
         .get_or_insert_default()
@@ -80,7 +80,7 @@ pub fn add(spec: &mut ServiceSpec, of_image: &HealthConfig) {
 /// Undoes [`add`].
 pub(crate) fn remove(container: &mut TaskSpecContainerSpec) {
     let keys = container.labels.as_mut().and_then(|own| own.remove(CHECK_DEFAULTS));
-    if let Some((keys, check)) = keys.zip(container.health_check.as_mut()) {
+    if let Some((keys, check)) = keys.zip(container.healthcheck.as_mut()) {
         check.start_interval.take_if(|_| keys.contains("start_interval"));
         check.start_period.take_if(|_| keys.contains("start_period"));
     }
@@ -92,7 +92,7 @@ pub(crate) fn keep(spec: &mut ServiceSpec, running: &ServiceSpec) {
         && let Some(keys) = running.labels.as_ref().and_then(|own| own.get(CHECK_DEFAULTS))
     {
         let container = spec_parts::container_mut(spec);
-        container.health_check.clone_from(&running.health_check);
+        container.healthcheck.clone_from(&running.healthcheck);
         container
             .labels
             .get_or_insert_default()
@@ -123,16 +123,16 @@ mod tests {
             (check("", 0, 0), check("", 0, 0), (None, None)),
         ] {
             let mut spec = ServiceSpec::default();
-            spec_parts::container_mut(&mut spec).health_check = Some(of_file.clone());
+            spec_parts::container_mut(&mut spec).healthcheck = Some(of_file.clone());
             add(&mut spec, &of_image);
-            let sent = spec_parts::container_mut(&mut spec).health_check.clone().unwrap();
+            let sent = spec_parts::container_mut(&mut spec).healthcheck.clone().unwrap();
             assert_eq!(
                 (sent.start_interval, sent.start_period),
                 expected,
                 "{of_file:?} {of_image:?}"
             );
             remove(spec_parts::container_mut(&mut spec));
-            assert_eq!(spec_parts::container_mut(&mut spec).health_check, Some(of_file));
+            assert_eq!(spec_parts::container_mut(&mut spec).healthcheck, Some(of_file));
         }
     }
 }
