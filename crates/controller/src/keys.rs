@@ -5,7 +5,7 @@ use aws_lc_rs::{digest, hmac};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use instant_acme::CertificateIdentifier;
-use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
+use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair, PKCS_ECDSA_P256_SHA256};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use serde_json::json;
@@ -47,7 +47,7 @@ pub(crate) fn as_jwk(point: &[u8]) -> serde_json::Value {
 
 /// Returns a new account key, with its thumbprint (RFC 7638).
 pub fn account() -> Result<NewSecret, Failure> {
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
     let public = as_jwk(key.public_key_raw()).to_string();
     Ok(NewSecret {
         name: acme::ACCOUNT.to_owned(),
@@ -58,7 +58,7 @@ pub fn account() -> Result<NewSecret, Failure> {
 
 /// Returns a self-signed certificate, with which routers can start before the first order.
 pub fn placeholder(name: &str) -> Result<NewSecret, Failure> {
-    let (key, mut parameters) = (KeyPair::generate()?, parameters(name)?);
+    let (key, mut parameters) = (KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?, parameters(name)?);
     parameters
         .distinguished_name
         .push(DnType::OrganizationName, "Hoist placeholder");
@@ -127,6 +127,11 @@ pub(crate) fn issued(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn account_key_is_on_the_curve_that_its_jwk_names() {
+        EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_ASN1_SIGNING, &account().unwrap().content).unwrap();
+    }
 
     #[test]
     fn only_the_key_of_the_same_order_fits_a_certificate() {

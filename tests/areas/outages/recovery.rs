@@ -146,7 +146,7 @@ fn expire_certificate(project: &Project, host: &LocalHost) {
         .into();
         parameters
     };
-    let ca_key = KeyPair::generate().unwrap();
+    let ca_key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut ca = valid(900, 900);
     ca.distinguished_name.push(DnType::CommonName, "swarm-ca");
     ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(1));
@@ -179,7 +179,7 @@ fn expire_certificate(project: &Project, host: &LocalHost) {
     }
     let names = ["swarm-manager", node, "swarm-ca"].map(|name| rcgen::SanType::DnsName(name.try_into().unwrap()));
     expired.subject_alt_names = names.to_vec();
-    let node_key = KeyPair::generate().unwrap();
+    let node_key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let issuer = Issuer::from_params(&ca, &ca_key);
     let certificate = expired.signed_by(&node_key, &issuer).unwrap().pem() + &ca_certificate;
     project.write("node.pem", &certificate);

@@ -16,7 +16,7 @@ use sha2::{Digest, Sha256};
 
 use super::ca_key::{self, StoredKey};
 use super::record::SignedRecord;
-use super::x509::{Certificate, CertificateAuthority, PublicKey, now};
+use super::x509::{Certificate, CertificateAuthority, PublicKey, new_key, now};
 use super::{CaAccess, Enrolment, Protection, TrustError, TrustRecord, client_certificate};
 use hoist_base::private_file;
 use hoist_engine::ClientIdentity;
@@ -260,7 +260,7 @@ impl CertificateStore {
     }
 
     fn new_key_pair(&self, file: &str) -> Result<KeyPair, TrustError> {
-        let pair = KeyPair::generate()?;
+        let pair = new_key()?;
         self.write(file, &pair.serialize_pem())?;
         Ok(pair)
     }

@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use tempfile::TempDir;
 
 use super::record::SignedRecord;
-use super::x509::{CertificateAuthority, PublicKey};
+use super::x509::{CertificateAuthority, PublicKey, new_key};
 use super::*;
 use crate::known_cluster;
 
@@ -304,7 +304,7 @@ fn host_certificate_is_renewed_early_by_holders_of_the_key() {
     let ann = TestOperator::with_pool();
     let bob = ann.enrol_another();
     let names = ["10.0.0.5", "fd00::5", "lab-1", "not a name"].map(str::to_owned);
-    let key = PublicKey::of(&rcgen::KeyPair::generate().unwrap());
+    let key = PublicKey::of(&new_key().unwrap());
     let stays = |signer: &TestOperator, signed: &[String], age: i64, on_host: &PublicKey| {
         let host = HostTrust {
             certificate: signer

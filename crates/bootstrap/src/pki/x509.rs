@@ -41,6 +41,11 @@ pub(super) fn random<const N: usize>() -> Result<[u8; N], TrustError> {
     Ok(bytes)
 }
 
+/// Creates a key on P-256, which is not the library's default.
+pub(super) fn new_key() -> Result<KeyPair, rcgen::Error> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+}
+
 /// A public key as an uncompressed point (SEC 1, section 2.3.3).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -194,7 +199,7 @@ impl CertificateAuthority {
     /// Creates a CA. Each generation has its own name, by which engines ask for a client
     /// certificate.
     pub(super) fn create(pool: &str, generation: u64, now: i64) -> Result<CertificateAuthority, TrustError> {
-        let key = KeyPair::generate()?;
+        let key = new_key()?;
         let mut parameters = parameters(&format!("Hoist CA {generation} of pool {pool}"), now, CA_VALID)?;
         parameters.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         parameters.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];

@@ -54,7 +54,7 @@ impl Shell {
             }
             Kind::ReadTrust => return Ok(self.with(|machine, state| read_trust(machine, state))),
             Kind::CreateKey => {
-                let key = KeyPair::generate().unwrap();
+                let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
                 self.write(NEXT_KEY, "600", &key.serialize_pem()).await?;
                 return Ok(public_key(&key));
             }
@@ -368,7 +368,9 @@ fn read_trust(machine: &Machine, state: &State) -> String {
     if let Some(cluster) = state.cluster_of(machine.name) {
         let mut node = CertificateParams::default();
         node.distinguished_name.push(DnType::OrganizationName, cluster);
-        let node = node.self_signed(&KeyPair::generate().unwrap()).unwrap();
+        let node = node
+            .self_signed(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap())
+            .unwrap();
         lines.push(format!("node={}", STANDARD.encode(node.pem())));
     }
     lines.join("\n")

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::{CAS, CERTIFICATE, CertificateStore, KEY, NEXT_KEY, POOL_KEY, RECORD, Trust};
 use crate::known_cluster;
 use crate::pki::record::{Relation, SignedRecord};
-use crate::pki::x509::{Certificate, CertificateAuthority, PublicKey, now, random};
+use crate::pki::x509::{Certificate, CertificateAuthority, PublicKey, new_key, now, random};
 use crate::pki::{Enrolment, HostTrust, Protection, TrustError, TrustRecord, ca_key, client_certificate};
 
 impl CertificateStore {
@@ -75,7 +75,7 @@ impl CertificateStore {
 
     /// Enrols a new operator, and returns the files of its folder by name. The CA key is not one.
     pub fn enrol_other(&self, name: &str) -> Result<BTreeMap<String, String>, TrustError> {
-        let pair = rcgen::KeyPair::generate()?;
+        let pair = new_key()?;
         let other = Enrolment {
             name: Enrolment::valid_name(name),
             key: PublicKey::of(&pair),
