@@ -81,8 +81,8 @@ pub async fn up_as(
 ) -> Result<Plan, Failure> {
     let project = Arc::new(load(compose));
     let contents = Arc::new(contents_of(&project));
-    let plan = try_plan(simulation, &project, &contents, options).await?;
     let builder = builder(simulation);
+    let plan = try_plan(simulation, builder.as_ref(), &project, &contents, options).await?;
     let deployment = Deployment::new(project, operator, simulation.engines(), builder, contents);
     execute(&plan, &deployment).await.map_err(Failure::Execute)?;
     Ok(plan)
@@ -115,10 +115,17 @@ pub async fn down(simulation: &Simulation, compose: &str) -> Result<Vec<String>,
 
 /// Plans the deployment of the project without changing anything.
 pub async fn plan(simulation: &Simulation, compose: &str) -> Plan {
+    plan_with(simulation, builder(simulation).as_ref(), compose).await
+}
+
+/// Plans the deployment for an operator who has this engine.
+pub async fn plan_with(simulation: &Simulation, builder: Option<&Engine>, compose: &str) -> Plan {
     let project = load(compose);
     let contents = contents_of(&project);
     let options = UpOptions::default();
-    try_plan(simulation, &project, &contents, &options).await.unwrap()
+    try_plan(simulation, builder, &project, &contents, &options)
+        .await
+        .unwrap()
 }
 
 /// Plans the deployment of the project, and checks the plan's requirements on the hosts.
@@ -140,13 +147,13 @@ pub async fn check(simulation: &Simulation, compose: &str) -> Result<(), Failure
 
 async fn try_plan(
     simulation: &Simulation,
+    builder: Option<&Engine>,
     project: &Project,
     contents: &Contents,
     options: &UpOptions,
 ) -> Result<Plan, Failure> {
-    let builder = builder(simulation);
     let names = images::names(project);
-    let observed = observe(&simulation.engines(), &project.name, &names, builder.as_ref()).await;
+    let observed = observe(&simulation.engines(), &project.name, &names, builder).await;
     let mut observed = observed.map_err(Failure::Observe)?;
     // The containers of these tests write nothing.
     for record in observed
@@ -159,7 +166,7 @@ async fn try_plan(
     }
     let situation = Situation {
         observed: &observed,
-        builder: builder.as_ref().map(|builder| builder.name.as_str()),
+        builder: builder.map(|builder| builder.name.as_str()),
         configs: &contents.config_digests,
         secrets: &contents.secret_digests,
     };

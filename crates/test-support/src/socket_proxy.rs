@@ -39,20 +39,31 @@ impl SocketProxy {
     /// Starts a proxy that closes each connection as soon as the client has sent more than `limit`
     /// bytes.
     pub fn closing_after(limit: usize, target: &Path) -> SocketProxy {
-        SocketProxy::with(usize::MAX, limit, &[], target)
+        SocketProxy::with(usize::MAX, limit, &[], || (), target)
     }
 
     /// Does the same as [`SocketProxy::closing_after`], but closes only one connection.
     pub fn closing_once_after(limit: usize, target: &Path) -> SocketProxy {
-        SocketProxy::with(1, limit, &[], target)
+        SocketProxy::with(1, limit, &[], || (), target)
     }
 
     /// Starts a proxy that replaces texts in the answers of the server.
     pub fn replacing(replacements: Replacements, target: &Path) -> SocketProxy {
-        SocketProxy::with(0, usize::MAX, replacements, target)
+        SocketProxy::with(0, usize::MAX, replacements, || (), target)
     }
 
-    fn with(times: usize, limit: usize, replacements: Replacements, target: &Path) -> SocketProxy {
+    /// Starts a proxy that calls `action` each time before it passes on what a client has sent.
+    pub fn acting(action: impl Fn() + Clone + Send + 'static, target: &Path) -> SocketProxy {
+        SocketProxy::with(0, usize::MAX, &[], action, target)
+    }
+
+    fn with(
+        times: usize,
+        limit: usize,
+        replacements: Replacements,
+        action: impl Fn() + Clone + Send + 'static,
+        target: &Path,
+    ) -> SocketProxy {
         let folder = tempfile::Builder::new().prefix("hoist-proxy-").tempdir().unwrap();
         let listener = UnixListener::bind(folder.path().join("socket")).unwrap();
         let connections = Arc::new(Mutex::new(Connections::default()));
@@ -67,8 +78,9 @@ impl SocketProxy {
                     connections.sockets.extend([duplicate(&client), duplicate(&server)]);
                 }
                 let (to_client, to_server) = (duplicate(&client), duplicate(&server));
-                let connections = Arc::clone(&accepted);
+                let (connections, action) = (Arc::clone(&accepted), action.clone());
                 let must_close = move |sent| {
+                    action();
                     let mut connections = connections.lock().unwrap();
                     let closes = sent > limit && connections.closed < times;
                     connections.closed += usize::from(closes);

@@ -5,6 +5,7 @@
 //! temporary file. Any other image comes from its registry and is pinned to its current digest.
 
 pub(crate) mod aliases;
+mod copying;
 pub(crate) mod from_hosts;
 pub(crate) mod glance;
 pub(crate) mod keepers;
@@ -15,10 +16,9 @@ pub(crate) mod private;
 pub mod promotion;
 pub mod pruning;
 
-use std::collections::BTreeMap;
-
 use futures_util::future::{join_all, try_join_all};
 
+use self::copying::Copying;
 use crate::builders::inputs;
 use crate::error::StepError;
 use crate::event::ImageProgress;
@@ -27,7 +27,6 @@ use crate::step_context::StepContext;
 use hoist_compose::model::PullPolicy;
 use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::observation::ObservedImage;
-use hoist_engine::transfer::transfer_with;
 use hoist_engine::{Engine, EngineError, ImageName, labels};
 use hoist_plan::resources::{images, own_names, platforms};
 use hoist_plan::swarm::runtime::{self, Runtime};
@@ -182,10 +181,6 @@ pub(crate) async fn send(
             targets.push(engine.clone());
         }
     }
-    let report_progress = |host: &str, bytes| {
-        let host = host.to_owned();
-        context.events.image(image, ImageProgress::Sending { host, bytes });
-    };
     // Images with the same first layer are sent in turn, so that later ones find the shared layers.
     let mut _turn = None;
     if !targets.is_empty() && context.project.services.len() > 1 {
@@ -202,11 +197,13 @@ pub(crate) async fn send(
         // `docker system prune` leaves a used image only the name that its containers have.
         join_all(targets.iter().map(|host| host.tag(alias.as_str(), image))).await;
     }
-    let name = aliases::name_for_copy(builder, &targets, image, &alias).await?;
-    let arrived = transfer_with(builder, &targets, &name, &context.transfer_options(), report_progress).await?;
-    context.check_interrupt()?;
-    let arrived = arrived.into_iter().map(|(host, outcome)| Ok((host, outcome?)));
-    let arrived: BTreeMap<String, String> = arrived.collect::<Result<_, EngineError>>()?;
+    let copying = Copying {
+        context,
+        source: builder,
+        targets: &targets,
+        name: image,
+    };
+    let arrived = copying.build(id, &alias).await?;
     if context.project.environment.preview.is_some() && !image.is_id() {
         // The removal of a preview finds the builds of all its pushes by these marks.
         for (host, there) in targets.iter().filter_map(|host| Some((host, arrived.get(&host.name)?))) {

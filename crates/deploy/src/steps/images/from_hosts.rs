@@ -31,9 +31,7 @@ pub(crate) async fn provide(
             }
             (None, Some(here)) if aliases::add_to_source(here, image).await? => {
                 let targets = Vec::from_iter(hosts.iter().filter_map(|host| context.engine(host).ok().cloned()));
-                return Box::pin(of_system::copy(context, here, &targets, image))
-                    .await
-                    .map(drop);
+                return Box::pin(of_system::copy(context, here, &targets, image)).await;
             }
             _ => {}
         }

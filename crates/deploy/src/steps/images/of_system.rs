@@ -1,14 +1,13 @@
 //! Provides the images of the services that Hoist itself runs on a pool, on all of its hosts.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use futures_util::future::try_join_all;
 
 use super::aliases;
+use super::copying::Copying;
 use crate::error::StepError;
-use crate::event::ImageProgress;
 use crate::step_context::StepContext;
-use hoist_engine::transfer::transfer_with;
 use hoist_engine::{Engine, EngineError, ImageName, labels};
 use hoist_plan::resources::images::is_in_no_registry;
 use hoist_plan::resources::own_names;
@@ -80,8 +79,14 @@ pub(crate) async fn send(context: &StepContext, image: &ImageName, service: &str
     let own = tags.iter().find(|tag| tag.starts_with(&format!("{service}:")));
     let name = ImageName::parse(own.or(tags.first()).map_or(id, String::as_str));
     let alias = own_names::of_builds(labels::LOCK_OF_POOL, &ImageName::parse(service), &[id]);
-    let name = aliases::name_for_copy(source, &targets, &name, &alias).await?;
-    let arrived = copy(context, source, &targets, &name).await?;
+    let copying = Copying {
+        context,
+        source,
+        targets: &targets,
+        name: &name,
+    };
+    let arrived = copying.build(id, &alias).await?;
+    super::report_provided(context, &name, &Vec::from_iter(arrived.keys().cloned()));
     let mut ids = BTreeSet::from_iter(arrived.values().map(String::as_str));
     ids.extend(having.first().map(|_| id));
     if let [same] = Vec::from_iter(ids)[..] {
@@ -91,24 +96,19 @@ pub(crate) async fn send(context: &StepContext, image: &ImageName, service: &str
     Ok(alias)
 }
 
-/// Returns the image's id on each target.
+/// Copies the image with this name, and reports its arrival.
 pub(super) async fn copy(
     context: &StepContext,
     source: &Engine,
     targets: &[Engine],
-    image: &ImageName,
-) -> Result<BTreeMap<String, String>, StepError> {
-    let report_progress = |progress| context.events.image(image, progress);
-    let sent = transfer_with(source, targets, image, &context.transfer_options(), |host, bytes| {
-        let host = host.to_owned();
-        report_progress(ImageProgress::Sending { host, bytes });
-    })
-    .await?;
-    context.check_interrupt()?;
-    let mut arrived = BTreeMap::new();
-    for (host, outcome) in sent {
-        arrived.insert(host.clone(), outcome?);
-        report_progress(ImageProgress::Provided { host });
-    }
-    Ok(arrived)
+    name: &ImageName,
+) -> Result<(), StepError> {
+    let copying = Copying {
+        context,
+        source,
+        targets,
+        name,
+    };
+    super::report_provided(context, name, &Vec::from_iter(copying.named().await?.into_keys()));
+    Ok(())
 }
