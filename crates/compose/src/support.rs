@@ -12,6 +12,7 @@ use std::collections::HashSet;
 
 pub use super::schema::{Implementer, Support};
 
+use super::model::runtime::is_single_address;
 use super::schema::{ROOT, SERVICE, Syntax};
 use super::source::{Diagnostic, Place};
 use super::tree::{Entry, Node, Value};
@@ -319,11 +320,22 @@ fn asks_for_placing(node: &Node, syntax: &'static Syntax) -> bool {
         (Value::Map(mapping), Syntax::Object(object)) => mapping.iter().any(|(name, entry)| {
             let key = object.key(name);
             key.is_some_and(|key| {
-                key.support == Some(Support::Honoured(Implementer::Placed))
+                (key.support == Some(Support::Honoured(Implementer::Placed)) && has_effect(name, &entry.value))
                     || asks_for_placing(&entry.value, &key.syntax)
             })
         }),
         _ => false,
+    }
+}
+
+/// Returns whether an attribute asks for more than a Swarm service does without it.
+fn has_effect(name: &str, node: &Node) -> bool {
+    match &node.value {
+        Value::Null | Value::Bool(false) => false,
+        Value::List(list) => !list.is_empty(),
+        Value::Map(mapping) => !mapping.is_empty(),
+        Value::Text(address) if name == "host_ip" => is_single_address(address),
+        _ => true,
     }
 }
 

@@ -78,9 +78,12 @@ pub fn unsupported_by_swarm(service: &Service) -> impl Iterator<Item = &'static 
 
 /// Returns whether the port is published on a single address of the host.
 fn is_narrowed(port: &Port) -> bool {
-    port.host_ip
-        .as_deref()
-        .is_some_and(|address| !["", "0.0.0.0", "::"].contains(&address))
+    port.host_ip.as_deref().is_some_and(is_single_address)
+}
+
+/// Returns whether a `host_ip` names one address, not all of them.
+pub(crate) fn is_single_address(host_ip: &str) -> bool {
+    !["", "0.0.0.0", "::"].contains(&host_ip)
 }
 
 fn is_recursive_otherwise(mount: &Mount) -> bool {

@@ -33,7 +33,7 @@ pub const PORT: Object = object(&[
     key("mode", TEXT)
         .printed(Printed::OrElse("ingress"))
         .services("containers always publish ports on their own host"),
-    key("host_ip", TEXT),
+    key("host_ip", TEXT).by(Implementer::Placed),
     key("target", unsigned(INTEGER_OR_TEXT, 32).at_once()),
     key("published", TEXT_OR_INTEGER),
     key("protocol", TEXT),

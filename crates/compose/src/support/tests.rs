@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::page::page;
 use super::table::{SupportRow, table};
 use super::{Implementer, Support};
+use crate::model::runtime::unsupported_by_swarm;
 use crate::testing::{line, load_texts, loaded};
 
 /// The structure of the Compose schema. `tests/compose-specification/make` regenerates it.
@@ -194,17 +195,35 @@ fn warnings_depend_on_runtime_of_service() {
         tmpfs[0].contains("`uid=1` has no effect on Swarm services"),
         "{tmpfs:?}"
     );
-    let placed = [
-        "x-runtime: container",
-        "privileged: true",
-        "pid: host",
-        "networks: {default: {mac_address: '02:42:ac:11:00:05'}}",
-        "deploy: {resources: {reservations: {devices: [{capabilities: [gpu]}]}}}",
+}
+
+#[test]
+fn values_decide_the_runtime_of_warnings() {
+    let cases = [
+        ("x-runtime: container", true),
+        ("privileged: true", true),
+        ("pid: host", true),
+        ("networks: {default: {mac_address: '02:42:ac:11:00:05'}}", true),
+        (
+            "deploy: {resources: {reservations: {devices: [{capabilities: [gpu]}]}}}",
+            true,
+        ),
+        ("ports: ['127.0.0.1:80:80']", true),
+        ("ports: [{target: 80, host_ip: '::1'}]", true),
+        ("ports: ['80:80', '0.0.0.0:81:81', '[::]:82:82']", false),
+        ("privileged: false", false),
+        ("devices: []", false),
+        ("storage_opt: {}", false),
+        ("pid: null", false),
+        ("mem_swappiness: 0", true),
     ];
-    for placed in placed {
+    for (attribute, as_containers) in cases {
         let text =
-            format!("x-hosts: {{lab: {{local: {{}}}}}}\nservices: {{a: {{image: x, {placed}, domainname: d}}}}\n");
-        assert_eq!(warnings(&text), [""; 0], "{placed}");
+            format!("x-hosts: {{lab: {{local: {{}}}}}}\nservices: {{a: {{image: x, {attribute}, domainname: d}}}}\n");
+        let service = &loaded(&text).project.services["a"];
+        let planned = attribute.starts_with("x-runtime") || unsupported_by_swarm(service).next().is_some();
+        assert_eq!(planned, as_containers, "{attribute}");
+        assert_eq!(warnings(&text).is_empty(), as_containers, "{attribute}");
     }
 }
 
