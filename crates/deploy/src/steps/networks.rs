@@ -97,8 +97,7 @@ pub(crate) async fn start_container(engines: &Engines, engine: &Engine, id: &str
     let Some(manager) = &engines.manager else {
         return engine.start_container(id).await;
     };
-    let settings = engine.inspect_container(id).await?.network_settings;
-    let endpoints = settings.and_then(|settings| settings.networks).unwrap_or_default();
+    let endpoints = endpoints_of(engine, id).await?;
     wait_for_unused_copies(manager, engine, &endpoints).await;
     let start = || async {
         let outcome = engine.start_container(id).await;
@@ -110,18 +109,32 @@ pub(crate) async fn start_container(engines: &Engines, engine: &Engine, id: &str
     retry(COPY_REMOVED, lacks_network, start).await
 }
 
+async fn endpoints_of(engine: &Engine, container: &str) -> Result<Endpoints, EngineError> {
+    let settings = engine.inspect_container(container).await?.network_settings;
+    Ok(settings.and_then(|settings| settings.networks).unwrap_or_default())
+}
+
 /// Undoes what a failed first start has stored in the endpoints: the network's id and an address.
 ///
 /// The engine knows the attachment of that start by the network's name. With the id, it would never
 /// release it, and each later start would wait in vain for its address. Connecting a stopped
 /// container replaces the settings of its endpoint.
 async fn reset_new_endpoints(engine: &Engine, container: &str, before: &Endpoints) -> Result<(), EngineError> {
+    let after = endpoints_of(engine, container).await?;
     for (network, endpoint) in before {
-        if endpoint.network_id.as_deref().is_none_or(str::is_empty) {
+        if needs_reset(endpoint, after.get(network)) {
             engine.connect_network(network, container, endpoint.clone()).await?;
         }
     }
     Ok(())
+}
+
+/// Whether to connect an endpoint again. From Docker 25 until API 1.54, that drops its MAC address. So
+/// an endpoint with one is left alone if the failed start has stored nothing in it.
+fn needs_reset(before: &models::EndpointSettings, after: Option<&models::EndpointSettings>) -> bool {
+    let is_new = |endpoint: &models::EndpointSettings| endpoint.network_id.as_deref().is_none_or(str::is_empty);
+    let has_mac_address = before.mac_address.as_deref().is_some_and(|address| !address.is_empty());
+    is_new(before) && !(has_mac_address && after.is_some_and(is_new))
 }
 
 /// Whether a container has failed to start because its host lacks one of its networks.
@@ -177,6 +190,20 @@ fn message_contains(error: &EngineError, words: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn endpoint_with_a_mac_address_is_reset_only_if_changed() {
+        let endpoint = |id: &str, mac_address: &str| models::EndpointSettings {
+            network_id: Some(id.to_owned()),
+            mac_address: Some(mac_address.to_owned()),
+            ..Default::default()
+        };
+        let (addressed, unchanged) = (endpoint("", "02:42:ac:11:00:05"), endpoint("", ""));
+        assert!(!needs_reset(&addressed, Some(&unchanged)));
+        assert!(needs_reset(&addressed, Some(&endpoint("qi5mzu", ""))));
+        assert!(needs_reset(&addressed, None));
+        assert!(needs_reset(&unchanged, Some(&unchanged)));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn start_outlasts_two_attachments_that_time_out() {
