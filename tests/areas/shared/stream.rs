@@ -16,7 +16,8 @@ impl Stream {
         curl.args([
             "-sSNk",
             "--max-time",
-            "1200",
+            // A former router keeps a stream for as long, and a busy machine must not end it earlier.
+            "3600",
             "--noproxy",
             "*",
             protocol,
