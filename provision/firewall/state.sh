@@ -3,15 +3,19 @@
 # shellcheck shell=sh
 if has_rules; then echo loaded; fi
 
-# The engine has a namespace for each overlay network in use, named after the start of its id. For an
-# encrypted one, it marks outgoing packets for IPsec, and drops incoming ones without it.
-set -- /run/docker/netns/[0-9]*-*
+# Prints the id of each overlay network in use, or its start. The engine names a namespace after it,
+# which since Docker 29.10 is in a subfolder.
+in_use() {
+  for namespace in /run/docker/netns/[0-9]*-* /run/docker/netns/*/[0-9]*-*; do
+    if [ -e "$namespace" ]; then echo "${namespace##*-}"; fi
+  done
+}
+
+# For an encrypted network, the engine marks outgoing packets for IPsec, and drops incoming ones without it.
+# shellcheck disable=SC2046 # several ids
+set -- $(in_use)
 # With the backend `nftables`, the engine has a table of its own.
-if [ ! -e "$1" ] || nft list tables 2>/dev/null | grep -q docker-overlay; then exit 0; fi
-for namespace; do
-  shift
-  set -- "$@" "${namespace##*-}"
-done
+if [ $# = 0 ] || nft list tables 2>/dev/null | grep -q docker-overlay; then exit 0; fi
 # The variables are those of Go's template. A network may have been removed meanwhile.
 # shellcheck disable=SC2016
 encrypted=$(timeout 10 docker network inspect "$@" --format '{{range $key, $_ := .Options}}{{if eq $key "encrypted"}}
@@ -30,6 +34,5 @@ echo "$encrypted" | grep . | while read -r id name numbers; do
   for number in $(echo "$numbers" | tr , ' '); do
     if has_rule "$number" MARK && has_rule "$number" DROP; then continue 2; fi
   done
-  set -- /run/docker/netns/[0-9]*-"$id"*
-  if [ -e "$1" ]; then echo "unencrypted $name"; fi
+  if in_use | grep -q "^$id"; then echo "unencrypted $name"; fi
 done

@@ -142,7 +142,7 @@ fn detached_replica_is_replaced(project: &Project, hosts: &[LocalHost]) {
 
 fn broken_overlay_restarts_one_engine(project: &Project, hosts: &[LocalHost]) {
     let before: Vec<String> = hosts.iter().map(|host| engine_start(&host.id)).collect();
-    let cut = "for one in /var/run/docker/netns/1-*; do nsenter --net=$one ip link set vxlan0 down; done";
+    let cut = "find /run/docker/netns -name '[0-9]*-*' | xargs -I ONE nsenter --net=ONE ip link set vxlan0 down";
     inside(&hosts[2].id, cut);
     assert_has(
         &examine(project, &[]),
