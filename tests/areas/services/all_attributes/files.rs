@@ -63,9 +63,11 @@ impl Files {
             for case in cases {
                 let mut text = values::real(case, &part(case, side), number);
                 // An engine drops its copy of an overlay network only after `down` has ended. Until then, it
-                // refuses a bridge network with the same subnet.
+                // refuses a bridge network with the same subnet. A bridge in 10.213.0.0/16, the range of the local
+                // hosts, could cut this host off.
                 if self.runtime == Runtime::OneEngine {
-                    text = text.replace("10.1", "10.2").replace("fd00:1", "fd00:2");
+                    let (overlay, bridge) = (format!("10.1{number}."), format!("10.{}.", 30 + number));
+                    text = text.replace(&overlay, &bridge).replace("fd00:1", "fd00:2");
                 }
                 merge(&mut file, serde_yaml::from_str(&text).unwrap());
             }
