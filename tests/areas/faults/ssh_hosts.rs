@@ -146,7 +146,10 @@ async fn ssh_host_faults_are_reported_and_fixed_by_next_up() {
             &format!("`ssh {unused_address}` works from here"),
         ],
     );
-    assert!(result.took.as_secs() < 120, "{:?}", result.took);
+    // The flag replaces the default of two minutes. The whole command also waits for the installations.
+    let (_, rest) = result.stderr.split_once("did not answer SSH within ").unwrap();
+    let waited: u64 = rest.split_once(" s").unwrap().0.parse().unwrap();
+    assert!(waited < 120, "{}", result.stderr);
     assert_eq!(
         replicas_on(&hosts[1]),
         format!("{}_web", project.name),
