@@ -86,6 +86,8 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v4
+        # Cargo cannot fetch from a shallow clone.
+        with: {fetch-depth: 0}
       - run: rustup toolchain install stable --profile minimal
       - run: sudo --preserve-env=PATH,HOME make test-install
 
