@@ -1,5 +1,6 @@
 //! Errors that prevent a plan. Each names the service and has a hint.
 
+use super::hazard::Hazard;
 use super::ingress::IngressError;
 use super::preflight::PreflightError;
 
@@ -150,6 +151,9 @@ pub enum PlanError {
         path: String,
         hosts: Vec<String>,
     },
+    /// The change is possible, but would do harm.
+    #[error("{0}")]
+    Hazard(Box<Hazard>),
     /// The ingress routes are invalid.
     #[error(transparent)]
     Ingress(#[from] IngressError),
@@ -161,6 +165,12 @@ pub enum PlanError {
 impl From<PreflightError> for PlanError {
     fn from(error: PreflightError) -> Self {
         PlanError::Preflight(Box::new(error))
+    }
+}
+
+impl From<Hazard> for PlanError {
+    fn from(hazard: Hazard) -> Self {
+        PlanError::Hazard(Box::new(hazard))
     }
 }
 
@@ -201,6 +211,7 @@ impl PlanError {
             PlanError::EngineMix { .. } => return Some("x-hosts".to_owned()),
             PlanError::NoEsp { path, .. } => return Some(path.clone()),
             PlanError::ExternalMissing { kind, key, .. } => return Some(format!("{kind}s.{key}")),
+            PlanError::Hazard(hazard) => return Some(hazard.path.clone()),
             PlanError::Ingress(error) => (error.service()?, "x-ingress"),
             PlanError::Preflight(error) => return Some(error.path()),
         };
@@ -252,6 +263,7 @@ impl PlanError {
             PlanError::VolumeMoveInterrupted { volume, to, .. } => format!("run `hoist volumes move {volume} {to}` to continue"),
             PlanError::DependencyCycle { .. } => "remove one of the `depends_on` entries".into(),
             PlanError::RuntimeImpossible { .. } => "use `x-runtime: container`, or remove `x-runtime`".into(),
+            PlanError::Hazard(hazard) => hazard.hint(),
             PlanError::Ingress(error) => error.hint(),
             PlanError::Preflight(error) => error.hint(),
             PlanError::PathMissing { .. } => {

@@ -16,6 +16,7 @@ pub mod dns_records;
 pub mod engine_releases;
 mod engine_types;
 pub mod error;
+pub mod hazard;
 pub mod ingress;
 mod intent;
 pub mod jobs;

@@ -5,6 +5,7 @@ use crate::cli::CliError;
 use hoist_deploy::DeployError;
 use hoist_deploy::error::LocatedError;
 use hoist_plan::PlanError;
+use hoist_plan::hazard::{Acceptance, Hazard};
 use hoist_plan::ingress::IngressError;
 use hoist_plan::preflight::PreflightError;
 
@@ -144,6 +145,15 @@ pub fn plans() -> Vec<Sample> {
             path: "/srv/site".into(),
             hosts: lines(["lab-1", "lab-2"])
         },
+        Hazard(Box::new(Hazard {
+            path: "volumes.data".into(),
+            harm: "volume `data` of service `db` was deleted on lab-2, so it would start empty".into(),
+            remedy: "restore it with `hoist backup restore data`".into(),
+            acceptance: Some(Acceptance::Option {
+                purpose: "to start without the data".into(),
+                command: "hoist up --start-empty data".into()
+            })
+        })),
         Ingress(IngressError::NoPool { service: "web".into() }),
         Preflight(Box::new(PreflightError::ClusterNeedsIpv4 { key: "front".into() })),
     )
