@@ -35,10 +35,10 @@ pub async fn create(arguments: CreateArguments, settings: &Settings, output: &Ou
         no_start: true,
         ..arguments.changes.resolve(settings)?
     };
+    changes::ask_about_volumes(&project, &mut options, settings, output).await;
     if settings.dry_run {
         return plan::show(&project, &(&options).into(), settings, output).await;
     }
-    changes::ask_about_volumes(&project, &mut options, settings, output).await;
     let command = async |operator: &_| hoist_deploy::commands::up::up(project, operator, &options).await;
     Ok(arguments.waiting.with_progress(settings, output, command).await?)
 }

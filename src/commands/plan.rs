@@ -3,6 +3,7 @@
 use clap::{Args, ValueEnum};
 
 use crate::cli::error::CliError;
+use crate::cli::options::changes::OrphanOptions;
 use crate::cli::options::failures::{self, FailureFlags};
 use crate::cli::project;
 use crate::cli::settings::Settings;
@@ -78,9 +79,7 @@ pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output
         services: arguments.services,
         images,
         replace_hosts: arguments.replace_hosts,
-        strict: settings.strict,
-        all_resources: settings.all_resources,
-        ..UpOptions::default()
+        ..OrphanOptions::default().resolve(settings)?
     };
     let operator = settings.read_only_operator(output);
     let print = |plan: &Plan, predicted: Option<&Survival>| {

@@ -115,10 +115,10 @@ async fn apply(
 ) -> Result<(), CliError> {
     let project = arguments.changes.builder.apply(project);
     let mut options = arguments.options(arguments.changes.resolve(settings)?, !waits);
+    changes::ask_about_volumes(&project, &mut options, settings, output).await;
     if settings.dry_run {
         return plan::show(&project, &(&options).into(), settings, output).await;
     }
-    changes::ask_about_volumes(&project, &mut options, settings, output).await;
     if arguments.attach.is_requested() || !(waits || arguments.detach || arguments.no_start) {
         let arguments = (&arguments.attach, &arguments.waiting, arguments.timings);
         return Box::pin(attached::up(project, &options, arguments, settings, output)).await;

@@ -54,6 +54,7 @@ pub async fn watch(arguments: WatchArguments, settings: &Settings, output: &Outp
             ..ImageOptions::default()
         },
         strict: settings.strict,
+        is_second_project: settings.project_name.is_some(),
         detach: project.hosts.is_empty() && !settings.wait,
         ..UpOptions::default()
     };

@@ -179,8 +179,8 @@ pub struct Service {
     pub dns_opt: Vec<String>,
     /// The mounts of `volumes` and `tmpfs`.
     pub mounts: Vec<Mount>,
-    /// The targets of the bind mounts with `x-shared`: the source is the same on all hosts, or need
-    /// not be kept.
+    /// The targets of the bind mounts and anonymous volumes with `x-shared`: the source is the same
+    /// on all hosts, or need not be kept.
     pub shared_mounts: Vec<String>,
     /// The options of those entries of `tmpfs` that a mount cannot express, by target.
     pub tmpfs_options: IndexMap<String, String>,

@@ -37,13 +37,6 @@ pub struct UsedAttribute {
     hint: Option<&'static str>,
 }
 
-/// The support of anonymous volumes (`volumes: [/data]`) in Swarm services. Services that run as
-/// containers keep the volume when Hoist replaces a container.
-const ANONYMOUS_VOLUME: Support = Support::Approximated(
-    "is an anonymous volume: Swarm creates an empty one for each replica and deletes it with the replica",
-);
-const NAME_IT: &str = "use a named volume to keep data: `NAME:/path`, with `NAME` under the top-level `volumes`";
-
 impl UsedAttribute {
     /// Returns whether the attribute belongs to a service that `is_service` accepts. Service names
     /// can contain dots.
@@ -220,9 +213,6 @@ impl AttributeCollector {
                 }
             }
             (Value::Map(mapping), Syntax::Object(object)) => {
-                if at.attribute == "services.*.volumes[]" && !self.containers {
-                    self.anonymous_volume(node, at);
-                }
                 for (name, entry) in mapping.iter() {
                     let Some(key) = object.key(name) else { continue };
                     let support = key.support.unwrap_or(inherited);
@@ -261,23 +251,6 @@ impl AttributeCollector {
                 own: true,
                 containers: false,
                 hint: None,
-            });
-        }
-    }
-
-    /// Records a mount of type `volume` without a source. The schema has no key for this case.
-    fn anonymous_volume(&mut self, mount: &Node, at: &AttributePath) {
-        let text = |key| mount.get(key).and_then(Node::as_text).filter(|text| !text.is_empty());
-        if let (Some("volume"), None, Some(target)) = (text("type"), text("source"), text("target")) {
-            self.uses.push(UsedAttribute {
-                path: at.path.clone(),
-                attribute: at.attribute.clone(),
-                place: mount.place.clone(),
-                support: ANONYMOUS_VOLUME,
-                name: target.to_owned(),
-                own: true,
-                containers: false,
-                hint: Some(NAME_IT),
             });
         }
     }

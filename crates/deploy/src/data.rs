@@ -10,14 +10,17 @@ pub mod remembered;
 pub use crate::pool::lost_data::{lost, warn_of_lost};
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 
 use crate::operator::Operator;
 use crate::state::known_projects;
+use crate::state::revisions::Revisions;
 use hoist_compose::Project;
+use hoist_engine::error::Logged;
 use hoist_engine::observation::{ObservedContainer, ObservedNode, ObservedVolume};
 use hoist_engine::{Engine, EngineError, Engines, Observation, labels};
 use hoist_plan::data::location::{DELETED_NODE, Location};
-use hoist_plan::data::{self, DataSource, ReplicaCounts};
+use hoist_plan::data::{self, DataSource, ReplicaCounts, implicit};
 use hoist_plan::{DownPlanOptions, Intent};
 
 /// Adds to an observation what the planner must know about data. Once a project has its records,
@@ -31,7 +34,12 @@ pub(crate) async fn observe(
 ) -> Result<(), EngineError> {
     if !project.hosts.is_empty() {
         remembered::update(project, operator, observed);
-        let unknown = ReplicaCounts::of(project, observed, intent).paths_to_examine(project, observed);
+        let mut unknown = ReplicaCounts::of(project, observed, intent).paths_to_examine(project, observed);
+        unknown.extend(
+            intent
+                .iter()
+                .flat_map(|intent| data::former_paths(project, observed, intent)),
+        );
         paths::examine(&unknown, engines, observed).await?;
     }
     let is_own = |found: &ObservedVolume| found.labels.get(labels::PROJECT) == Some(&project.name);
@@ -50,21 +58,16 @@ async fn same_folder(
     engines: &Engines,
     observed: &Observation,
 ) -> Result<BTreeMap<String, BTreeSet<String>>, EngineError> {
-    let (sources, mut found) = (data::of_project(project), BTreeMap::<_, BTreeSet<_>>::new());
-    if sources.is_empty() {
-        return Ok(found);
-    }
-    let is_doubled = |key: &str, name: &str| sources.iter().any(|own| own.key == key && own.name != name);
+    let mut found: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    let sources = data::of_project(project);
     let volumes = observed.volumes.iter().filter_map(|volume| {
         let (other, key) = (volume.labels.get(labels::PROJECT)?, volume.labels.get(labels::VOLUME)?);
-        is_doubled(key, &volume.name).then(|| (other.clone(), key.clone()))
+        is_doubled(project, &sources, key, &volume.name).then(|| (other.clone(), key.clone()))
     });
-    // By default, another name is another pool too, which only this machine knows of.
-    let mut records = remembered::of_all_pools(operator);
-    records.retain(|record| !record.holders.is_empty() && is_doubled(&record.key, &record.name));
-    for (other, key) in volumes.chain(records.into_iter().map(|record| (record.project, record.key))) {
+    for (other, key) in volumes.chain(doubled_records(project, operator)) {
         found.entry(other).or_default().insert(key);
     }
+    found.retain(|other, _| *other != project.name && !project.is_sibling(other));
     let mut with_containers = BTreeSet::new();
     if let Some(engine) = observed.engine.as_ref().and_then(|name| engines.hosts.get(name))
         && !found.is_empty()
@@ -74,13 +77,65 @@ async fn same_folder(
         let containers = engine.containers(&[&folder]).await?.into_iter();
         with_containers.extend(containers.filter_map(|mut container| container.labels.remove(labels::PROJECT)));
     }
-    found.retain(|other, _| {
-        let known = known_projects::recall(&operator.state, other);
-        let is_here =
-            with_containers.contains(other) || known.is_some_and(|known| known.directory == project.directory);
-        is_here && *other != project.name && !project.is_sibling(other)
-    });
-    Ok(found)
+    let mut here = BTreeMap::new();
+    for (other, keys) in found {
+        let mut is_here = with_containers.contains(&other) || is_in_folder(project, operator, &other);
+        // The machine of a pipeline remembers nothing.
+        if !is_here && engines.manager.is_some() {
+            let revisions = Revisions::of(&other, operator, engines).all().await.logged();
+            is_here = (revisions.iter().flat_map(|all| all.last()))
+                .any(|last| project.directory == Path::new(&last.directory));
+        }
+        if is_here {
+            here.insert(other, keys);
+        }
+    }
+    Ok(here)
+}
+
+/// Returns whether the project gets a volume or path of its own for this one of another project.
+fn is_doubled(project: &Project, sources: &BTreeSet<DataSource>, key: &str, name: &str) -> bool {
+    let is_implicit = || !project.hosts.is_empty() && implicit::with_keys(project, &[key.to_owned()]).is_some();
+    sources.iter().any(|source| source.key == key && source.name != name) || is_implicit()
+}
+
+/// Returns projects with the keys of their data. By default, another name is another pool too, which only this machine
+/// knows of.
+fn doubled_records(project: &Project, operator: &Operator) -> Vec<(String, String)> {
+    let sources = data::of_project(project);
+    let mut records = remembered::of_all_pools(operator);
+    records.retain(|record| !record.holders.is_empty() && is_doubled(project, &sources, &record.key, &record.name));
+    records.into_iter().map(|record| (record.project, record.key)).collect()
+}
+
+fn is_in_folder(project: &Project, operator: &Operator, other: &str) -> bool {
+    known_projects::recall(&operator.state, other).is_some_and(|known| known.directory == project.directory)
+}
+
+/// Returns whether this machine has deployed the project's folder with data under another name.
+pub(crate) fn has_other_name(project: &Project, operator: &Operator) -> bool {
+    let mut others = doubled_records(project, operator).into_iter().map(|(other, _)| other);
+    others.any(|other| other != project.name && !project.is_sibling(&other) && is_in_folder(project, operator, &other))
+}
+
+/// Records which volumes exist by now, so that a later command notices if one is deleted.
+pub(crate) async fn confirm_created(
+    project: &Project,
+    engines: &Engines,
+    observed: &mut Observation,
+) -> Result<(), EngineError> {
+    let Some(manager) = &engines.manager else {
+        return Ok(());
+    };
+    for index in 0..observed.data_records.len() {
+        let record = &observed.data_records[index];
+        let source = DataSource::of_record(record);
+        if record.awaited && !Location::of(project, &source, observed).hosts_with_files().is_empty() {
+            observed.data_records[index].awaited = false;
+            manager.store_data_record(&observed.data_records[index]).await?;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the containers that mount a volume, a path or something in it, whether they run or not.
@@ -139,12 +194,9 @@ pub(crate) async fn forget_removed(
             let is_certain = record.holders.iter().all(is_seen) && observed.nodes().iter().all(|node| node.ready);
             location.hosts_with_files().is_empty() && (what.volumes || is_certain)
         } else {
-            what.volumes
-                && (what.whole
-                    || project
-                        .volumes
-                        .get(&record.key)
-                        .is_some_and(|own| own.name == record.name))
+            let completed = implicit::with_keys(project, std::slice::from_ref(&record.key));
+            let volume = completed.as_ref().unwrap_or(project).volumes.get(&record.key);
+            what.volumes && (what.whole || volume.is_some_and(|volume| volume.name == record.name))
         };
         if has_no_data {
             manager.remove_data_record(&record).await?;

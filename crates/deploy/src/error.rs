@@ -21,6 +21,7 @@ use hoist_compose::{Place, Project};
 use hoist_engine::EngineError;
 use hoist_hosts::HostError;
 use hoist_plan::PlanError;
+use hoist_plan::hazard::Hazard;
 use hoist_plan::operations::in_service::{Decision, UpgradeState};
 use hoist_plan::operations::rolling::{Scales, UpgradeError};
 use hoist_plan::operations::volume_move::VolumeMoveError;
@@ -42,6 +43,21 @@ impl LocatedError {
             error,
         });
         DeployError::Plan(located.collect())
+    }
+
+    /// Fails if there are any hazards.
+    pub(crate) fn refuse(project: &Project, hazards: Vec<Hazard>) -> Result<(), DeployError> {
+        if hazards.is_empty() {
+            return Ok(());
+        }
+        Err(LocatedError::all(
+            project,
+            hazards.into_iter().map(PlanError::from).collect(),
+        ))
+    }
+
+    pub(crate) fn is_hazard(&self) -> bool {
+        matches!(self.error, PlanError::Hazard(_))
     }
 }
 

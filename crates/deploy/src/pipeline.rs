@@ -66,9 +66,10 @@ impl<'a> Run<'a> {
         if self.lock(&pool).await? == Acquisition::AfterWaiting {
             return Ok(None);
         }
-        let session = Box::pin(self.prepare_images(survey, pool)).await?;
+        let prepared = Box::pin(self.prepare_images(survey, pool)).await?;
         loop {
-            let (observed, volumes) = Box::pin(self.observe(&session)).await?;
+            let (mut observed, volumes) = Box::pin(self.observe(&prepared)).await?;
+            let (session, unpulled) = Box::pin(self.inspect(&prepared, &mut observed)).await?;
             let mut change = Box::pin(self.plan(&session, &observed, volumes)).await?;
             if self.has_put_off_the_lock(&session, &observed, &change.planned).await {
                 match self.lock(&session.pool).await? {
@@ -77,6 +78,7 @@ impl<'a> Run<'a> {
                 }
             }
             Box::pin(self.check(&session, &observed, &mut change.planned)).await?;
+            unpulled.map_or(Ok(()), Err)?;
             if !self.is_dry_run() {
                 let verified = match Box::pin(self.change_services(&session, &observed, &mut change)).await {
                     Ok(after) => Box::pin(self.verify(&session, &change.planned, after)).await,
@@ -255,6 +257,8 @@ pub(crate) struct SoFar {
     pub repairs: Vec<Step>,
     /// What the removal of hosts does to the services, once the operator has agreed to it.
     checked: Option<Planned<Sequence>>,
+    /// A dry run has found no hazard that would leave changed hosts behind.
+    is_safe: bool,
     failed_hosts: Vec<HostFailure>,
     host_count: usize,
     pub session: Option<Arc<Session>>,

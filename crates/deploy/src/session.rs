@@ -2,6 +2,7 @@
 
 mod addresses;
 mod certificates;
+mod inspection;
 pub(crate) mod promoted;
 mod pull_policies;
 mod read_back;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 
 use super::builders::Builders;
 use super::controller_program::Programs;
@@ -29,11 +31,13 @@ use crate::pool::Pool;
 use crate::steps::bind_copies;
 use hoist_compose::Project;
 use hoist_engine::error::Logged;
+use hoist_engine::images::ImageSettings;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::quorum::NEW_LEADER;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation, RetryPolicy, observe, retry};
 use hoist_hosts::providers::Providers;
-use hoist_plan::operations::revision::Digests;
+use hoist_plan::operations::orphans;
+use hoist_plan::operations::revision::{self as revisions, Digests};
 use hoist_plan::preflight::external;
 use hoist_plan::resources::{images, platforms};
 use hoist_plan::{self as plan, Intent, ObjectKind, Plan, Situation};
@@ -78,7 +82,7 @@ pub struct Session {
     /// `None` without a pool.
     pub providers: Option<Arc<Providers>>,
     /// The hosts before the command.
-    pub(crate) survey: Option<crate::pool::PoolSurvey>,
+    pub(crate) survey: Option<Arc<crate::pool::PoolSurvey>>,
     /// Nothing is built, and no host is waited for.
     pub is_dry_run: bool,
     /// The images that this command promotes.
@@ -91,6 +95,8 @@ pub struct Session {
     pulled: BTreeMap<ImageName, ImageName>,
     /// The change that the observations are for, if it may change the numbers of replicas.
     intent: Option<Intent>,
+    /// Those that [`Self::inspect`] has read so far.
+    image_settings: Arc<Mutex<BTreeMap<ImageName, ImageSettings>>>,
 }
 
 impl Session {
@@ -122,25 +128,53 @@ impl Session {
             exact_images: Vec::new(),
             pulled: BTreeMap::new(),
             intent: None,
+            image_settings: Arc::default(),
         })
     }
 
     /// Returns a session on the same hosts for a variant of the project, whose further secrets it reads.
     pub(crate) fn of_variant(&self, project: &Arc<Project>) -> Result<Session, DeployError> {
-        let pool = Pool {
-            hosts: self.pool.hosts.clone(),
-            engines: self.pool.engines.clone(),
-            nodes: self.pool.nodes.clone(),
-            failed: Vec::new(),
-            changed: 0,
-            tunnels: self.pool.tunnels.clone(),
-        };
+        let pool = self.same_pool();
         let contents = Contents::clone(&self.contents).with_files(project)?;
         Ok(Session {
             builders: Arc::clone(&self.builders),
             exact_images: self.exact_images.clone(),
             ..Session::new(project, &self.operator, pool, self.builder.clone(), contents)?
         })
+    }
+
+    /// Returns the same session for a project that differs only in its volumes.
+    fn with_project(&self, project: Arc<Project>) -> Session {
+        Session {
+            project,
+            operator: self.operator.clone(),
+            pool: Pool {
+                changed: self.pool.changed,
+                ..self.same_pool()
+            },
+            builder: self.builder.clone(),
+            providers: self.providers.clone(),
+            survey: self.survey.clone(),
+            is_dry_run: self.is_dry_run,
+            promotion: self.promotion.clone(),
+            builders: Arc::clone(&self.builders),
+            contents: Arc::clone(&self.contents),
+            exact_images: self.exact_images.clone(),
+            pulled: self.pulled.clone(),
+            intent: self.intent.clone(),
+            image_settings: Arc::clone(&self.image_settings),
+        }
+    }
+
+    fn same_pool(&self) -> Pool {
+        Pool {
+            hosts: self.pool.hosts.clone(),
+            engines: self.pool.engines.clone(),
+            nodes: self.pool.nodes.clone(),
+            failed: Vec::new(),
+            changed: 0,
+            tunnels: self.pool.tunnels.clone(),
+        }
     }
 
     /// Also observes the images of these builders and of this change.
@@ -186,6 +220,7 @@ impl Session {
             observed.decrypted = last.map(|own| own.decrypted).unwrap_or_default();
             observed.pulled.clone_from(&self.pulled);
             self.builders.add_to(project, &mut observed);
+            self.observe_departed(&mut observed).await;
             bind_copies::observe(engines, &project.name, &self.contents, &mut observed).await?;
             crate::data::observe(project, &self.operator, engines, self.intent.as_ref(), &mut observed).await?;
             if let Some(intent) = self.intent.as_ref().filter(|_| self.is_dry_run) {
@@ -193,6 +228,20 @@ impl Session {
             }
             Ok(observed)
         })
+    }
+
+    /// An orphan stays if the revisions cannot be read.
+    async fn observe_departed(&self, observed: &mut Observation) {
+        let orphans = orphans::names(&self.project, observed);
+        let may_remove = self.intent.as_ref().is_some_and(|intent| intent.up().is_some());
+        if orphans.is_empty() || !may_remove || !observed.target().is_cluster() {
+            return;
+        }
+        if let Some(kept) = self.revisions().all().await.logged() {
+            let mut departed = revisions::deployed_by(&self.project, &kept);
+            departed.retain(|service| orphans.contains(service.as_str()));
+            observed.departed = departed;
+        }
     }
 
     /// Observes only what the managers know, so that no silent host is in the way.
@@ -309,8 +358,12 @@ impl Session {
 
     /// Does the same as [`Self::apply`] under the lock.
     pub(crate) async fn change(&self, held: &Held, intent: &Intent) -> Result<usize, DeployError> {
-        let plan = self.plan(&self.observe().await?, intent)?;
-        execute::whole(held, &plan, &self.step_context()).await
+        let mut observed = self.observe().await?;
+        let inspected = Box::pin(self.inspect(&mut observed, Some(intent))).await?;
+        let session = inspected.session.as_deref().unwrap_or(self);
+        let plan = session.plan(&observed, intent)?;
+        inspected.unpulled.map_or(Ok(()), Err)?;
+        execute::whole(held, &plan, &session.step_context()).await
     }
 
     pub(super) fn note(&self, message: String) {

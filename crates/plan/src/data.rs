@@ -3,7 +3,9 @@
 //! [`location`] finds the hosts that have such data, `ties` the services that must stay with it,
 //! and [`Pins`] chooses their hosts.
 
+pub mod carry_over;
 pub mod disposable;
+pub mod implicit;
 pub mod location;
 mod lost;
 pub(crate) mod notes;
@@ -17,13 +19,16 @@ use std::path::Path;
 
 pub use lost::{Absence, LostData, lost};
 pub use pins::Pins;
-pub use ties::{ReplicaCounts, Ties};
+pub(crate) use pins::is_in_memory;
+pub(crate) use ties::is_spread;
+pub use ties::{ReplicaCounts, Ties, former_paths};
 
+use crate::plan_builder::PlanBuilder;
 use crate::resources::{project_files, volumes};
 use hoist_compose::model::{Mount, MountKind, Project, Service};
 use hoist_engine::data_records::DataRecord;
 use hoist_engine::observation::ObservedVolume;
-use hoist_engine::{labels, models};
+use hoist_engine::{Observation, labels, models};
 
 /// These belong to the operating system or the engine, with everything in them.
 const SYSTEM_TREES: &str = "/bin /boot /dev /lib /lib64 /proc /run /sbin /sys /tmp/.X11-unix \
@@ -74,6 +79,27 @@ impl DataSource {
         }
     }
 
+    /// Returns the source with this name on the hosts, which the file may no longer have.
+    pub(crate) fn named(project: &Project, observed: &Observation, name: &str) -> DataSource {
+        let of_copy = project_files::copy_at(name).map(|(_, source)| project_files::shown(&source));
+        let of_volume = || {
+            let volume = observed.volumes.iter().find(|volume| volume.name == name)?;
+            let is_of_project = volume.labels.get(labels::PROJECT) == Some(&project.name);
+            is_of_project.then(|| volume.labels.get(labels::VOLUME).cloned())?
+        };
+        DataSource {
+            key: of_copy.or_else(of_volume).unwrap_or_else(|| name.to_owned()),
+            name: name.to_owned(),
+            former_path: None,
+        }
+    }
+
+    /// Returns whether a mount of this volume or host path is one of this source.
+    pub(crate) fn has_name(&self, name: &str) -> bool {
+        let mut names = std::iter::once(&self.name).chain(&self.former_path);
+        names.any(|known| Path::new(known) == Path::new(name))
+    }
+
     pub fn is_path(&self) -> bool {
         is_path(&self.name)
     }
@@ -90,6 +116,17 @@ impl DataSource {
             .iter()
             .any(|own| *own == word.trim_end_matches('/'))
     }
+}
+
+/// Returns whether a volume or path has no data when the replicas of a plan start.
+pub(crate) fn starts_new(builder: &PlanBuilder<'_>, source: &DataSource) -> bool {
+    let observed = builder.observed();
+    let location = location::Location::of(builder.project(), source, observed);
+    let is_known = !source.is_path() || location.record.is_none() && observed.paths.contains_key(&source.name);
+    let is_missing = is_known && location.holders().is_empty() && location.hosts_with_files().is_empty();
+    is_missing && carry_over::into(builder, source).is_none()
+        || builder.pins().gives_up(source)
+        || builder.deletes(source)
 }
 
 /// Returns whether a name is that of a path, and not of a volume.

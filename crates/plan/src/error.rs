@@ -181,6 +181,11 @@ impl PlanError {
         matches!(self, PlanError::Preflight(error) if matches!(**error, PortInUse { .. } | PortOfOrphan { .. }))
     }
 
+    /// Returns whether the replicas of a service need more hosts than they may use.
+    pub(crate) fn is_lack_of_hosts_for(&self, name: &str) -> bool {
+        matches!(self, PlanError::TooFewHostsForPort { service, .. } | PlanError::HostsFull { service, .. } if service == name)
+    }
+
     /// Returns the attribute path that the error is about. If the file does not contain that
     /// attribute, its nearest parent is meant.
     pub fn path(&self) -> Option<String> {

@@ -4,7 +4,79 @@
 //! refused before its first change, with all of its hazards. Only the line or the option that a hazard names accepts
 //! it: `--yes` and a missing terminal never do.
 
+mod anonymous;
+mod empty_start;
+mod replicas;
+mod running;
+
 use std::fmt;
+
+pub use self::anonymous::of_new_replica;
+pub use self::empty_start::{of_deleted, of_other_names};
+pub use self::running::problems;
+use crate::PlanError;
+use crate::data::DataSource;
+use crate::databases::postgres;
+use crate::operations::orphans;
+use crate::plan_builder::PlanBuilder;
+use crate::shell::word;
+use hoist_compose::model::Service;
+
+/// Returns the hazards of a plan for these services, followed by its other errors. Without a pool, Hoist does what
+/// Docker Compose does, and has no hazards.
+pub(crate) fn with_errors(
+    builder: &PlanBuilder<'_>,
+    services: &[&Service],
+    mut errors: Vec<PlanError>,
+) -> Vec<PlanError> {
+    let (project, observed, intent) = (builder.project(), builder.observed(), builder.intent());
+    // A move plans only after it has stopped services, and keeps their definitions.
+    if !observed.target().is_cluster() || matches!(intent, crate::Intent::Move { .. }) {
+        return errors;
+    }
+    let mut hazards = of_other_names(project, observed, intent);
+    for service in services {
+        let of_replicas = replicas::find(builder, service);
+        if !of_replicas.is_empty() {
+            // The replicas do not fit on the host of their data, and the hazard says why they should.
+            errors.retain(|error| !error.is_lack_of_hosts_for(&service.name));
+        }
+        hazards.extend(of_replicas);
+        hazards.extend(orphans::second_writers(builder, service));
+        hazards.extend(of_major_version(builder, service));
+        hazards.extend(anonymous::find(builder, service));
+        hazards.extend(empty_start::find(builder, service));
+    }
+    hazards.extend(anonymous::of_leaving(builder));
+    hazards.extend(empty_start::of_changed_drivers(builder, services));
+    hazards.into_iter().map(PlanError::from).chain(errors).collect()
+}
+
+fn of_major_version(builder: &PlanBuilder<'_>, service: &Service) -> Option<Hazard> {
+    let (project, observed, name) = (builder.project(), builder.observed(), &service.name);
+    let of_data = *observed.postgres_versions.get(name)?;
+    let of_image = postgres::major(project, service, observed)?;
+    let files = postgres::version_files(project, service, observed);
+    let is_deleted = |source: &str| builder.deletes(&DataSource::named(project, observed, source));
+    if of_data == of_image || files.iter().all(|files| is_deleted(&files.source)) {
+        return None;
+    }
+    Some(Hazard {
+        path: format!("services.{name}.image"),
+        harm: format!(
+            "PostgreSQL {of_image} cannot open the data of service `{name}`, which version {of_data} has written"
+        ),
+        remedy: format!(
+            "use an image of version {of_data}; the guide \"Upgrade PostgreSQL\" moves the data to a new version"
+        ),
+        acceptance: None,
+    })
+}
+
+/// Returns the attribute path of a service's mounts.
+pub(crate) fn mounts_of(service: &Service) -> String {
+    format!("services.{}.volumes", service.name)
+}
 
 /// A harmful change that a command would make.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -38,6 +110,42 @@ pub enum Acceptance {
         /// A command with the option that names the loss, such as `hoist up --start-empty data`.
         command: String,
     },
+}
+
+impl Acceptance {
+    /// Returns the option that lets these volumes or paths start without their former data.
+    pub fn start_empty<'a>(keys: impl IntoIterator<Item = &'a String>) -> Acceptance {
+        let options: String = keys
+            .into_iter()
+            .map(|key| format!(" --start-empty {}", word(key)))
+            .collect();
+        Acceptance::Option {
+            purpose: "to start without the data".to_owned(),
+            command: format!("hoist up{options}"),
+        }
+    }
+
+    /// Returns the line that lets several replicas write to a volume or path.
+    pub(crate) fn shared(source: &DataSource) -> Acceptance {
+        Acceptance::Line {
+            purpose: "if they are made to share the files".to_owned(),
+            line: "x-shared: true".to_owned(),
+            within: if source.is_path() {
+                "the mount, in its long syntax".to_owned()
+            } else {
+                format!("volume `{}`", source.key)
+            },
+        }
+    }
+
+    /// Returns the line that gives each replica an anonymous volume of its own.
+    fn not_kept(service: &Service, path: &str) -> Acceptance {
+        Acceptance::Line {
+            purpose: "if it need not be kept".to_owned(),
+            line: format!("{{type: volume, target: {path}, x-shared: true}}"),
+            within: format!("the `volumes` of `{}`", service.name),
+        }
+    }
 }
 
 impl Hazard {

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use super::data::DataSource;
 use super::one_off::OneOff;
 use super::operations::in_service::InService;
 use super::order;
 use super::replacement::{self, Replacement};
 use super::resources::images::ImageOptions;
+use super::running_service::RunningService;
 use hoist_compose::model::{Project, Service};
 use hoist_engine::{ImageName, Observation};
 
@@ -72,13 +74,17 @@ pub struct UpOptions {
     pub stop_timeout: Option<std::time::Duration>,
     /// Also create the networks and volumes that no selected service uses.
     pub all_resources: bool,
-    /// Do not mention services that are no longer in the Compose file.
+    /// Do not mention or remove services that are no longer in the Compose file.
     pub ignore_orphans: bool,
+    /// `--remove-orphans=false`: also keep those that the same files have deployed.
+    pub keep_orphans: bool,
+    /// The command itself has chosen the project's name, so the data under other names is not meant.
+    pub is_second_project: bool,
     /// `-V`: give replaced containers new anonymous volumes and remove the old ones.
     pub renew_volumes: bool,
     /// Delete volumes that differ from the Compose file, with their data, and create them again.
     pub recreate_volumes: bool,
-    /// Volumes and paths that start empty if their host is lost, by key or name.
+    /// Volumes and paths that may start without their former data, by key or name.
     pub start_empty: Vec<String>,
     /// Remove services that are no longer in the Compose file.
     pub remove_orphans: bool,
@@ -200,6 +206,30 @@ impl Intent {
         matches!(self, Intent::Scale { .. } | Intent::Move { .. }) || self.has(|options| options.no_recreate)
     }
 
+    /// Returns whether the command gives a service the definition of the file.
+    pub fn redefines(&self, project: &Project, service: &Service, observed: &Observation) -> bool {
+        let keeps_its_own = self.keeps_definitions() && RunningService::of(observed, &service.name).exists();
+        self.selects(project, service) && !keeps_its_own
+    }
+
+    /// Returns the words of `--start-empty`.
+    pub fn start_empty(&self) -> &[String] {
+        self.up().map_or(&[], |options| &options.start_empty)
+    }
+
+    /// Returns whether the operator lets a volume or path start without its former data.
+    pub fn gives_up(&self, source: &DataSource) -> bool {
+        self.start_empty().iter().any(|word| source.is_called(word))
+    }
+
+    /// Returns whether the services that have left the files are removed without `--remove-orphans`.
+    pub fn removes_departed(&self) -> bool {
+        self.has(|options| {
+            !(options.ignore_orphans || options.keep_orphans || options.no_recreate || options.no_start)
+                && options.one_off.is_none()
+        })
+    }
+
     /// Returns which images are built or pulled again.
     pub fn images(&self) -> ImageOptions {
         match self {
@@ -280,6 +310,12 @@ impl Intent {
     /// Returns whether replaced containers get new anonymous volumes.
     pub(super) fn renews_volumes(&self) -> bool {
         self.up().is_some_and(|options| options.renew_volumes)
+    }
+
+    /// Does the same for one service on a pool, where the dependencies of named services keep their data.
+    pub(super) fn renews_volumes_of(&self, service: &str) -> bool {
+        let named = self.named();
+        self.renews_volumes() && (named.is_empty() || named.contains(&service))
     }
 
     /// Returns whether volumes that differ from the file are deleted and created again.

@@ -9,6 +9,7 @@ pub mod comparison;
 pub mod containers;
 pub mod controller;
 pub mod data;
+pub mod databases;
 pub mod dependencies;
 pub mod digest;
 #[doc(hidden)]
@@ -252,6 +253,10 @@ pub enum Action {
     },
     CreateVolume {
         volume: Box<VolumePlan>,
+    },
+    /// Stops a service, and copies its anonymous volume into a named one.
+    CarryOver {
+        carry_over: Box<data::carry_over::CarryOver>,
     },
     /// Updates the hosts' copies of a file or folder that services mount.
     CopyFiles {

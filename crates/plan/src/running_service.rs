@@ -1,8 +1,11 @@
 //! Finds the running replicas of a service, on either runtime.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use super::replacement::{answers_for, list};
+use crate::data::{self, DataSource};
+use crate::swarm::{service_changes, spec_parts};
 use hoist_compose::Project;
 use hoist_engine::observation::{ObservedContainer, ObservedNode, ObservedService, ObservedTask};
 use hoist_engine::{Observation, labels};
@@ -13,6 +16,24 @@ pub(super) fn is_orphan(project: &Project, labels: &BTreeMap<String, String>) ->
     !labels
         .get(labels::SERVICE)
         .is_some_and(|name| project.services.contains_key(name) || project.disabled.contains(name))
+}
+
+/// A named volume or a path of the hosts to which replicas can write.
+pub(super) struct Written<'a> {
+    pub name: &'a str,
+    /// The path in the replicas. The list of containers does not have it for bind mounts.
+    target: Option<&'a str>,
+}
+
+impl Written<'_> {
+    pub(super) fn is_at(&self, path: &str) -> bool {
+        self.target.is_some_and(|target| Path::new(target) == Path::new(path))
+    }
+
+    pub(super) fn may_overlap(&self, path: &str) -> bool {
+        self.target
+            .is_none_or(|target| data::contains(target, path) || data::contains(path, target))
+    }
 }
 
 /// A running service, on either runtime.
@@ -46,6 +67,45 @@ impl<'a> RunningService<'a> {
             Some(service) => service.replicas.unwrap_or(0),
             None => self.containers.iter().filter(|found| !found.is_one_off()).count() as u64,
         }
+    }
+
+    /// Returns the number that it has when it is not stopped; `None` if it does not exist, or is global.
+    pub(super) fn replicas_wanted(&self) -> Option<u64> {
+        match self.service {
+            Some(service) => service_changes::replicas_wanted(service),
+            None => Some(self.replicas()).filter(|count| *count > 0),
+        }
+    }
+
+    pub(super) fn written(&self) -> Vec<Written<'a>> {
+        let mut all = Vec::new();
+        let container = self.service.and_then(|service| spec_parts::container(&service.spec));
+        for mount in container
+            .into_iter()
+            .flat_map(|container| container.mounts.iter().flatten())
+        {
+            if let Some(name) = mount.source.as_deref()
+                && mount.read_only != Some(true)
+            {
+                let target = mount.target.as_deref();
+                all.push(Written { name, target });
+            }
+        }
+        if let Some(container) = self.first_container() {
+            let volumes = container.volumes.iter().filter(|volume| !volume.is_anonymous());
+            all.extend(volumes.map(|volume| Written {
+                name: &volume.name,
+                target: Some(&volume.target),
+            }));
+            let paths = container.details.writable_binds.iter();
+            all.extend(paths.map(|name| Written { name, target: None }));
+        }
+        all.retain(|written| !written.name.is_empty() && !data::is_system_path(written.name));
+        all
+    }
+
+    pub(super) fn writes_to(&self, source: &DataSource) -> bool {
+        self.written().iter().any(|written| source.has_name(written.name))
     }
 
     pub(super) fn labels(&self) -> Option<&'a BTreeMap<String, String>> {

@@ -33,7 +33,7 @@ pub struct ChangeOptions {
     /// Delete volumes whose definition in the file changed, with their data, and create them again
     #[arg(long)]
     recreate_volumes: bool,
-    /// Start this volume or path without its data if its host is lost
+    /// Let this volume or path start without its former data
     #[arg(long, value_name = "VOLUME")]
     start_empty: Vec<String>,
     #[command(flatten)]
@@ -41,7 +41,7 @@ pub struct ChangeOptions {
 }
 
 /// The subset of these options that `run` shares.
-#[derive(Debug, Args)]
+#[derive(Debug, Default, Args)]
 pub struct OrphanOptions {
     /// Remove services of this project that are not in the Compose files [env:
     /// COMPOSE_REMOVE_ORPHANS]
@@ -65,6 +65,8 @@ impl OrphanOptions {
         Ok(UpOptions {
             remove_orphans,
             ignore_orphans,
+            keep_orphans: self.remove_orphans == Some(false),
+            is_second_project: settings.project_name.is_some(),
             all_resources: settings.all_resources,
             strict: settings.strict,
             ..UpOptions::default()
@@ -80,16 +82,21 @@ impl ChangeOptions {
             scale: self.scale.iter().cloned().collect(),
             force_recreate: self.force_recreate,
             no_recreate: self.no_recreate,
-            recreate_volumes: self.recreate_volumes || settings.yes,
+            recreate_volumes: self.recreate_volumes,
             start_empty: self.start_empty.clone(),
             ..self.orphans.resolve(settings)?
         })
     }
 }
 
-/// Asks on a terminal whether to recreate the changed volumes of a project on one engine.
+/// Asks on a terminal whether to recreate the changed volumes of a project on one engine, where `--yes` answers as it
+/// does for Docker Compose. A pool never asks.
 pub async fn ask_about_volumes(project: &Project, options: &mut UpOptions, settings: &Settings, output: &Output) {
-    let may_ask = project.hosts.is_empty() && !project.volumes.is_empty() && std::io::stdin().is_terminal();
+    if !project.hosts.is_empty() {
+        return;
+    }
+    options.recreate_volumes |= settings.yes;
+    let may_ask = !settings.dry_run && !project.volumes.is_empty() && std::io::stdin().is_terminal();
     if options.recreate_volumes || !may_ask {
         return;
     }

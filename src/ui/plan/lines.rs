@@ -267,6 +267,10 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
             hosts: vec![volume.host.clone()],
             ..resource(Effect::Create, "create_volume", "volume", &volume.name)
         },
+        Action::CarryOver { carry_over } => PlanLine {
+            hosts: vec![carry_over.to.host.clone()],
+            ..resource(Effect::Create, "create_volume", "volume", &carry_over.to.name)
+        },
         Action::CopyFiles { source, hosts, is_new } => PlanLine {
             hosts: hosts.clone(),
             ..resource(create_if(*is_new), "copy_files", "path", &project_files::shown(source))

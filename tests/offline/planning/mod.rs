@@ -12,6 +12,7 @@ mod down;
 mod drill;
 mod engines;
 mod handover;
+mod hazards;
 mod host_checks;
 mod jobs;
 mod mtu;
@@ -133,6 +134,9 @@ fn lines(plan: &Plan) -> Vec<String> {
                 Action::ProvideImage { image, hosts, .. } => format!("provide {image} on [{}]", hosts.join(" ")),
                 Action::CreateNetwork { network } => format!("create network {}", network.name),
                 Action::CreateVolume { volume } => format!("create volume {} on {}", volume.name, volume.host),
+                Action::CarryOver { carry_over } => {
+                    format!("fill volume {} on {}", carry_over.to.name, carry_over.to.host)
+                }
                 Action::CreateObject { object } => format!("create object {}", object.key),
                 Action::CopyFiles { source, .. } => format!("copy files {}", source.display()),
                 Action::RelabelObject { object, .. } => format!("relabel object {}", object.key),

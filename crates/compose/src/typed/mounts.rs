@@ -23,7 +23,7 @@ pub fn mounts(service: &Node, findings: &mut Findings) -> Vec<Mount> {
     mounts
 }
 
-/// Returns the targets of the bind mounts with `x-shared`.
+/// Returns the targets of the bind mounts and anonymous volumes with `x-shared`.
 pub fn shared(service: &Node, findings: &mut Findings) -> Vec<String> {
     let items = service.get("volumes").and_then(Node::as_list).unwrap_or_default();
     let mut targets = Vec::new();
@@ -31,10 +31,10 @@ pub fn shared(service: &Node, findings: &mut Findings) -> Vec<String> {
         .iter()
         .filter(|item| text(item, "x-shared").as_deref() == Some("true"))
     {
-        if text(item, "type").as_deref() == Some("bind") {
+        if text(item, "type").as_deref() == Some("bind") || text(item, "source").is_none() {
             targets.extend(text(item, "target"));
         } else {
-            let message = "`x-shared` has no effect here: set it on a bind mount, or under the top-level `volumes`";
+            let message = "`x-shared` has no effect here: set it for the volume under the top-level `volumes`";
             findings.warning(message, &item.place);
         }
     }

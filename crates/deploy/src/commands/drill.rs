@@ -31,7 +31,6 @@ use hoist_engine::error::{cause_chain, unless_missing};
 use hoist_engine::{Engine, SwarmState};
 use hoist_hosts::openstack::CloudInputs;
 use hoist_hosts::{HostError, LocalProvider, Provider};
-use hoist_plan::UpOptions;
 
 /// Options of `drill`.
 #[derive(Debug, Clone, Copy)]
@@ -105,7 +104,7 @@ pub async fn drill(
         creating();
         let (project, isolated) = (Arc::new(twin.project.clone()), isolated(name, operator));
         let outcome = async {
-            up::up(Arc::clone(&project), &isolated, &UpOptions::default()).await?;
+            up::up(Arc::clone(&project), &isolated, &twin::up_options()).await?;
             let hosts = faults::LocalHosts(&engine);
             let trial = run_faults(twin, &project, &hosts, &isolated, options);
             operator.unless_interrupted("the drill", Box::pin(trial)).await?

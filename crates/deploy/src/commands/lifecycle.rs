@@ -1,6 +1,7 @@
 //! Runs the commands that change the state of existing replicas, but not their definition.
 
 mod containers;
+mod hazards;
 mod remove;
 mod signals;
 mod swarm;
@@ -187,6 +188,7 @@ impl Lifecycle<'_> {
                 }
                 targets.check_created(&services)?;
                 targets.leave_out_swarm_services(&mut services, |_| true)?;
+                hazards::check_start(session, observed, &services).await?;
             }
             Change::Stop(_) => targets.leave_out_swarm_services(&mut services, |_| true)?,
             Change::Restart(options) => {
@@ -196,6 +198,8 @@ impl Lifecycle<'_> {
                     named.contains(service) || !(options.no_deps || follows.is_disjoint(&named))
                 });
                 targets.leave_out_swarm_services(&mut services, |found| !swarm::replaces_ended_replicas(found))?;
+                hazards::check_start(session, observed, &services).await?;
+                hazards::check_restart(session, &targets, &services)?;
             }
             Change::Pause(_) => {}
             Change::Remove(confirmed, options) => return remove::plan(targets, observed, confirmed, options).await,

@@ -213,7 +213,7 @@ fn not_free(project: &Project, node: &ObservedNode, key: &str) -> Option<String>
 fn nodes_of<'a>(session: &'a Session, names: &[String]) -> Result<Vec<&'a ObservedNode>, DeployError> {
     let (project, survey) = (
         &*session.project,
-        session.survey.as_ref().expect("the project has hosts"),
+        session.survey.as_deref().expect("the project has hosts"),
     );
     let named = named(project, &survey.existing, names)?;
     if survey.engines.manager.is_none() {

@@ -195,6 +195,7 @@ fn add_pool(details: &mut Details, project: &Project, operator: &Operator, surve
         .problems
         .splice(..0, problems::of_pool(project, survey, &summary.hosts));
     summary.problems.extend(kept_images::problems(observed));
+    summary.problems.extend(hoist_plan::hazard::problems(project, observed));
     summary.problems.extend(hoist_plan::ingress::problem(observed));
     summary.certificates = automatic::statuses(
         &observed.services,

@@ -59,7 +59,7 @@ impl ServiceSteps<'_> {
     async fn run(&mut self, held: &Held, turn: &[Step]) -> Result<usize, DeployError> {
         let (session, observed) = (self.session, self.observed);
         let (project, operator, pool) = (&*session.project, &session.operator, &session.pool);
-        let survey = || session.survey.as_ref().expect("only a pool has such steps");
+        let survey = || session.survey.as_deref().expect("only a pool has such steps");
         let handover = || Handover::of(held, operator, &survey().providers, pool);
         let command_step = |action| self.command_step.expect("its planner says how it runs")(held, session, action);
         let hosts = Vec::from_iter(turn.iter().filter_map(|step| step.action.host()));

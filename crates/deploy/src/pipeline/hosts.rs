@@ -5,7 +5,7 @@ use futures_util::future::BoxFuture;
 use super::executor::{self, Target};
 use super::planner::HostUse;
 use super::{Command, Run, Survey, volume_changes};
-use crate::error::DeployError;
+use crate::error::{DeployError, LocatedError};
 use crate::hosts::make_ready::{self, HostOptions, HostSteps};
 use crate::hosts::news;
 use crate::lock::{self, Acquisition, Lock};
@@ -168,6 +168,7 @@ impl Run<'_> {
             return self.check_removals().await.map(|()| None);
         }
         if self.description.intent.is_some() {
+            Box::pin(self.check_hazards(surveyed, options.replace)).await?;
             Box::pin(volume_changes::check_before_hosts(project, operator, surveyed)).await?;
         }
         let changing = async {
@@ -223,6 +224,27 @@ impl Run<'_> {
                 pool.hosts.clone_from(&survey.existing);
                 Ok(pool)
             }
+        }
+    }
+
+    /// Refuses a hazard before hosts are added or changed for it. Hosts that do not answer are repaired first.
+    async fn check_hazards(&mut self, survey: &PoolSurvey, replace: bool) -> Result<(), DeployError> {
+        let is_checked = std::mem::replace(&mut self.so_far.is_safe, true) || self.so_far.checked.is_some();
+        let may_have_data = match &survey.engines.manager {
+            Some(_) => survey.nodes.iter().all(|node| node.ready) && survey.existing.iter().all(|host| host.running),
+            None => survey.existing.is_empty() && crate::data::has_other_name(&self.project, &self.operator),
+        };
+        if is_checked || survey.is_settled(replace) || !may_have_data {
+            return Ok(());
+        }
+        let quiet = self.operator.quiet();
+        let mut planning = Run::new(Command::new(&self.file, &quiet, None, ""), self.planner, None)?;
+        match planning.finish().await {
+            Err(DeployError::Plan(errors)) if errors.iter().any(LocatedError::is_hazard) => {
+                Err(DeployError::Plan(errors))
+            }
+            // The changes of the hosts may mend anything else, and the command plans again after them.
+            _ => Ok(()),
         }
     }
 

@@ -50,6 +50,23 @@ impl<'a> Run<'a> {
         Ok((observed, volumes))
     }
 
+    /// Returns the session for the other stages, whose project has its implicit volumes, and the error of an image that
+    /// cannot be pulled.
+    pub(super) async fn inspect(
+        &mut self,
+        session: &Arc<Session>,
+        observed: &mut Observation,
+    ) -> Result<(Arc<Session>, Option<DeployError>), DeployError> {
+        if !matches!(self.description.observes, Observes::Everything) {
+            return Ok((Arc::clone(session), None));
+        }
+        let inspecting = session.inspect(observed, self.description.intent);
+        let inspected = self.operator.events.phase("inspect images", inspecting).await?;
+        let session = inspected.session.unwrap_or_else(|| Arc::clone(session));
+        self.so_far.session = Some(Arc::clone(&session));
+        Ok((session, inspected.unpulled))
+    }
+
     /// Asks the planner, and adds the steps for what its services need outside the cluster.
     pub(super) async fn plan<'b>(
         &self,

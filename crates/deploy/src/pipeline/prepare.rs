@@ -114,7 +114,7 @@ impl Run<'_> {
     pub(super) async fn prepare_images(&mut self, survey: Survey, pool: Pool) -> Result<Arc<Session>, DeployError> {
         let mut session = Session::new(&self.project, &self.operator, pool, survey.builder, survey.contents)?;
         session.providers = survey.pool.as_ref().map(|pool| Arc::clone(&pool.providers));
-        (session.survey, session.is_dry_run) = (survey.pool, self.is_dry_run());
+        (session.survey, session.is_dry_run) = (survey.pool.map(Arc::new), self.is_dry_run());
         if let Some(promotion) = self.description.promotion {
             let context = session.step_context();
             let copying = Box::pin(promotion.bring(&context, self.held));

@@ -76,7 +76,8 @@ impl<'a> Run<'a> {
         if self.so_far.changes == 0 && plan.is_empty() && plan.data_records.is_empty() && planned.services.is_empty() {
             return Ok(observed.clone());
         }
-        let after = operator.events.phase("observe", self.observation(session)).await?;
+        let mut after = operator.events.phase("observe", self.observation(session)).await?;
+        crate::data::confirm_created(&session.project, &session.pool.engines, &mut after).await?;
         if self.so_far.waits {
             let new = monitored::pending(session, &after, self.description.intent, &planned.covered).await;
             Box::pin(monitored::watch(session, &new, observed, &after)).await?;

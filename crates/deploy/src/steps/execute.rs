@@ -21,6 +21,7 @@ use crate::state::format;
 use crate::step_context::StepContext;
 use crate::steps::bind_copies;
 use hoist_engine::previews;
+use hoist_plan::data::implicit;
 use hoist_plan::resources::project_files;
 use hoist_plan::{Action, ObjectKind, Plan, Step, Turn};
 
@@ -71,6 +72,10 @@ pub(crate) async fn begin(_: &Held, plan: &Plan, context: &StepContext) -> Resul
         context.manager()?.store_preview(preview).await?;
     }
     host_paths::prepare(plan, context).await?;
+    if !plan.is_empty() && context.project.volumes.values().any(implicit::is_implicit) {
+        format::raise(context.manager()?, format::WITH_IMPLICIT_VOLUMES).await?;
+    }
+    super::carry_over::hold_originals(plan, context).await?;
     for record in &plan.data_records {
         context.manager()?.store_data_record(record).await?;
     }
@@ -241,6 +246,7 @@ async fn carry_out(Step { action, reason, .. }: Step, context: &StepContext) -> 
             resource(ResourceKind::Volume, &volume.name, ResourceProgress::Created);
             Ok(())
         }
+        Action::CarryOver { carry_over } => Box::pin(super::carry_over::run(context, &carry_over)).await,
         Action::CopyFiles { source, hosts, is_new } => {
             let name = project_files::shown(&source);
             if is_new {
@@ -431,6 +437,7 @@ fn report_failure(action: &Action, error: &StepError, context: &StepContext) {
         Action::RemoveNetwork { name, .. } => (ResourceKind::Network, name),
         Action::CopyFiles { source, .. } => (ResourceKind::Path, &project_files::shown(source)),
         Action::CreateVolume { volume } => (ResourceKind::Volume, &volume.name),
+        Action::CarryOver { carry_over } => (ResourceKind::Volume, &carry_over.to.name),
         Action::RemoveVolume { name, .. } | Action::RemoveAnonymousVolume { mount: name, .. } => {
             (ResourceKind::Volume, name)
         }
@@ -458,6 +465,7 @@ pub(crate) fn subject(action: &Action) -> String {
         Action::RemoveNetwork { name, .. } => format!("network `{name}`"),
         Action::CopyFiles { source, .. } => format!("path `{}`", project_files::shown(source)),
         Action::CreateVolume { volume } => format!("volume `{}`", volume.name),
+        Action::CarryOver { carry_over } => format!("volume `{}`", carry_over.to.name),
         Action::RemoveVolume { name, .. } | Action::RemoveAnonymousVolume { mount: name, .. } => {
             format!("volume `{name}`")
         }

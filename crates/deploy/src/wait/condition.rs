@@ -36,7 +36,7 @@ impl StepContext {
     }
 
     /// Does the same as [`StepContext::wait_for`] with another time limit, which may be longer.
-    pub(super) async fn wait_for_within<T, Check>(
+    pub(crate) async fn wait_for_within<T, Check>(
         &self,
         service: &str,
         limit: Duration,

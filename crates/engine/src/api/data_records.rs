@@ -32,6 +32,21 @@ pub struct DataRecord {
     pub shared: bool,
     /// The path is known to have files that Hoist did not copy there.
     pub written: bool,
+    /// No replica has created the volume yet, so nothing is lost if it is missing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub awaited: bool,
+    /// The volume does not have all data of this one yet.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub carried_from: Option<AnonymousVolume>,
+}
+
+/// A volume whose name an engine has generated.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AnonymousVolume {
+    /// The name of its host.
+    pub host: String,
+    /// 64 hexadecimal digits.
+    pub name: String,
 }
 
 /// One host of a [`DataRecord`].
@@ -103,5 +118,19 @@ mod tests {
         let record: DataRecord = serde_json::from_value(sample.clone()).unwrap();
         assert_eq!(serde_json::json!(record), sample);
         assert_eq!(record.config_name(), "hoist-data-30f4b5bdeb4c1ab9");
+    }
+
+    #[test]
+    fn recorded_sample_of_storage_13_opens_whole() {
+        let sample = serde_json::json!({
+            "project": "shop", "key": "db.data", "name": "shop_db.data",
+            "cluster": "c1", "spread": false, "shared": false, "written": false, "awaited": true,
+            "carried_from": {"host": "lab-1", "name": "5d".repeat(32)},
+            "holders": {"lab-1": {
+                "node": "n1", "services": ["db"], "copied_from": null, "restored_from": null, "incomplete": false,
+            }},
+        });
+        let record: DataRecord = serde_json::from_value(sample.clone()).unwrap();
+        assert_eq!(serde_json::json!(record), sample);
     }
 }

@@ -133,6 +133,12 @@ impl Engine {
             .await
     }
 
+    /// Opens an existing volume or folder of the host for reading, and leaves it as it is.
+    pub async fn open_to_read(&self, source: &str) -> Result<HostFolder, EngineError> {
+        self.open_bind(&format!("read {source}"), format!("{source}:/path:ro"))
+            .await
+    }
+
     /// Opens the folder `/path` of a helper with this mount. `purpose` determines its name.
     pub(crate) async fn open_bind(&self, purpose: &str, bind: String) -> Result<HostFolder, EngineError> {
         let helper = name_of(purpose);

@@ -43,6 +43,23 @@ pub struct ImageProperties {
     pub size: Option<u64>,
 }
 
+/// What an image gives each of its containers.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub struct ImageSettings {
+    /// The paths of `VOLUME`.
+    pub volumes: BTreeSet<String>,
+    /// The variables of `ENV`.
+    pub variables: BTreeMap<String, String>,
+}
+
+/// Leaves out the values, which may be secret.
+impl std::fmt::Debug for ImageSettings {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let mut fields = f.debug_struct("ImageSettings");
+        fields.field("volumes", &self.volumes).finish_non_exhaustive()
+    }
+}
+
 /// Returns `OS/ARCHITECTURE`. Attestations in an image index have the platform `unknown/unknown`.
 fn platform(os: Option<String>, architecture: Option<String>) -> Option<String> {
     let known = |part: Option<String>| part.filter(|part| !part.is_empty() && part != "unknown");
@@ -64,6 +81,21 @@ impl Engine {
             platforms,
             size: found.size.and_then(|size| u64::try_from(size).ok()),
         })
+    }
+
+    /// Returns the settings of an image; `None` if the engine does not have it.
+    pub async fn image_settings(&self, name: &ImageName) -> Result<Option<ImageSettings>, EngineError> {
+        let Some(found) = if_exists(self.inspect_image(name.as_str()).await)? else {
+            return Ok(None);
+        };
+        let config = found.config.unwrap_or_default();
+        let entries = config.env.iter().flatten().filter_map(|entry| entry.split_once('='));
+        Ok(Some(ImageSettings {
+            variables: entries
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .collect(),
+            volumes: config.volumes.into_iter().flatten().collect(),
+        }))
     }
 
     /// Returns the platforms of an index whose content the containerd image store has.

@@ -96,6 +96,8 @@ pub const PINNED_TO: &str = "dev.hoist.pinned-to";
 /// On a service while a host is drained: its number of replicas, without those that the drain
 /// starts in advance.
 pub const REPLICAS_BEFORE: &str = "dev.hoist.replicas-before";
+/// On a volume that stands for an anonymous one: the service that has it.
+pub const IMPLICIT: &str = "dev.hoist.implicit-volume";
 /// On a volume that was copied from another host: that host. If the original still exists there,
 /// the move is not complete.
 pub const COPIED_FROM: &str = "dev.hoist.copied-from";

@@ -88,6 +88,12 @@ pub struct Observation {
     pub paths: BTreeMap<String, BTreeMap<String, PathContent>>,
     /// Before a first deployment: the other projects of the same folder, with their volumes.
     pub same_folder: BTreeMap<String, BTreeSet<String>>,
+    /// Of the image that a service runs after the command, by service name. Only for those that may change.
+    pub image_settings: BTreeMap<String, crate::images::ImageSettings>,
+    /// The major version of PostgreSQL that has written the data of a service, by service name.
+    pub postgres_versions: BTreeMap<String, u32>,
+    /// The services that the same Compose files have deployed, and no longer have.
+    pub departed: BTreeSet<String>,
     /// Hosts that are excluded because they do not answer and their nodes are not ready, with the
     /// reason.
     pub unreachable: Vec<(String, String)>,

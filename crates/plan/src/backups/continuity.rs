@@ -1,7 +1,6 @@
 //! Says where a plan ends the backups, or starts without the data that they have.
 
-use crate::data::location::Location;
-use crate::data::{self, DataSource};
+use crate::data;
 use crate::plan_builder::PlanBuilder;
 use crate::running_service::RunningService;
 use crate::swarm::stopped;
@@ -79,7 +78,7 @@ pub(crate) fn add(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
         .values()
         .filter(starts)
         .flat_map(|own| data::of_service(project, own));
-    for source in Vec::from_iter(used.filter(|source| is_new(builder, source))) {
+    for source in Vec::from_iter(used.filter(|source| data::starts_new(builder, source))) {
         start_empty(builder.details_mut(), project, observed, &source.key);
     }
     let has_data = chosen.iter().any(|own| !super::of_service(project, own).is_empty());
@@ -89,14 +88,4 @@ pub(crate) fn add(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
             None,
         );
     }
-}
-
-fn is_new(builder: &PlanBuilder<'_>, source: &DataSource) -> bool {
-    let (project, observed) = (builder.project(), builder.observed());
-    let location = Location::of(project, source, observed);
-    let is_known = !source.is_path() || location.record.is_none() && observed.paths.contains_key(&source.name);
-    let deletes = |step: &Step| matches!(&step.action, Action::RemoveVolume { name, .. } if *name == source.name);
-    is_known && location.holders().is_empty() && location.hosts_with_files().is_empty()
-        || builder.pins().gives_up(source)
-        || builder.steps().any(deletes)
 }

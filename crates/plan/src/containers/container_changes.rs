@@ -136,6 +136,7 @@ fn replicas(
     existing: &BTreeMap<u64, Vec<&ObservedContainer>>,
 ) -> Vec<StepId> {
     let mut before = builder.prerequisites(service);
+    crate::data::carry_over::push(builder, service, &mut before);
     // Engines can give the same port of a range to containers that start at the same time.
     let has_range = service.ports.iter().any(|port| port.last_published.is_some());
     let at_once = readiness(builder.project(), service) == Readiness::Completed

@@ -146,6 +146,19 @@ impl<'a> Location<'a> {
         !self.source.is_path() && !self.hosts_with_files().contains(&host) && self.absence(host, holder).is_none()
     }
 
+    /// Returns the host on which someone has removed the volume, if that was its only copy.
+    pub(crate) fn deleted_on(self) -> Option<&'a str> {
+        let record = self
+            .record
+            .filter(|record| !record.awaited && record.carried_from.is_none())?;
+        let mut used = record.holders.iter().filter(|(_, holder)| !holder.services.is_empty());
+        let has_lost_it = |(host, holder): &(&String, &DataHolder)| {
+            self.observed.images.contains_key(*host) && self.is_deleted(host, holder)
+        };
+        let (host, _) = used.find(has_lost_it)?;
+        self.hosts_with_files().is_empty().then_some(host)
+    }
+
     /// Returns the hosts that have a volume of this name, or written files if the path was
     /// examined.
     pub fn hosts_with_files(self) -> Vec<&'a str> {
@@ -229,7 +242,7 @@ impl<'a> Location<'a> {
 }
 
 /// Returns the hosts of a service's replicas, or else the host where one ran last.
-pub(super) fn hosts_of<'a>(running: &RunningService<'a>, observed: &'a Observation) -> Vec<&'a str> {
+pub(crate) fn hosts_of<'a>(running: &RunningService<'a>, observed: &'a Observation) -> Vec<&'a str> {
     let id = running.service.map(|found| &found.id);
     let own = || observed.tasks.iter().filter(|task| Some(&task.service_id) == id);
     let mut tasks: Vec<_> = own().filter(|task| task.state == TaskState::Running).collect();

@@ -129,6 +129,8 @@ impl LostData {
 /// Returns the data of a project that is on hosts that are gone or down. For a project without a
 /// file, the records alone say what it has.
 pub fn lost(project: &Project, observed: &Observation) -> Vec<LostData> {
+    let completed = super::implicit::complete(project, observed, None);
+    let project = completed.as_ref().unwrap_or(project);
     let mut sources = super::of_project(project);
     if project.services.is_empty() {
         sources.extend(observed.data_records.iter().map(DataSource::of_record));

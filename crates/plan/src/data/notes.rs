@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::location::Location;
-use super::{DataSource, listed};
+use super::{DataSource, carry_over, implicit, listed};
 use crate::Intent;
 use crate::plan_builder::PlanBuilder;
 use hoist_compose::model::Service;
@@ -12,7 +12,12 @@ use hoist_engine::data_records::DataRecord;
 /// Completes a plan after all of `services` have their steps.
 pub(crate) fn add(builder: &mut PlanBuilder<'_>, services: &[&Service]) {
     let (project, observed) = (builder.project(), builder.observed());
+    // Otherwise this is a hazard.
+    let may_be_meant = !observed.target().is_cluster() || builder.intent().has(|options| options.is_second_project);
     for (other, volumes) in &observed.same_folder {
+        if !may_be_meant {
+            break;
+        }
         let message = format!(
             "this folder is already deployed as project `{other}`, with {}; project `{}` starts on empty ones \
              (use `-p {other}` to keep the data)",
@@ -39,6 +44,10 @@ pub(crate) fn add(builder: &mut PlanBuilder<'_>, services: &[&Service]) {
                 .any(|(source, _)| is_recorded_now(source))
         {
             note_hosts(builder, service);
+        }
+        if has_steps {
+            note_unused_volumes(builder, service);
+            crate::databases::note_passwords(builder, service);
         }
     }
     for waiting in builder.pins().waiting.clone() {
@@ -77,6 +86,15 @@ fn changed_records(builder: &PlanBuilder<'_>, services: &[&Service]) -> Vec<Data
             None => return None,
         };
         record.spread |= is_spread;
+        if !source.is_path() && pinning.contains(source) {
+            let was_awaited = location.record.is_none_or(|record| record.awaited) || pins.gives_up(source);
+            record.awaited = was_awaited && location.hosts_with_files().is_empty() || builder.deletes(source);
+            if let Some(copy) = carry_over::into(builder, source) {
+                record.carried_from = Some(copy.from.clone());
+            } else if builder.intent().gives_up(source) {
+                record.carried_from = None;
+            }
+        }
         (location.record != Some(&record)).then_some(record)
     });
     records.collect()
@@ -121,7 +139,7 @@ fn note_hosts(builder: &mut PlanBuilder<'_>, service: &Service) {
     } else if observed.nodes().len() > 1 {
         for (source, mount) in super::binds(project, service) {
             let advice = if !mount.read_only {
-                "add `:ro` if it only reads, use a named volume for data, or set `x-shared: true` on the mount"
+                "add `:ro` if it only reads, or set `x-shared: true` on the mount"
             } else if builder.pins().record_of(&source).is_some() {
                 "what other services write there stays on their host"
             } else {
@@ -138,14 +156,44 @@ fn note_hosts(builder: &mut PlanBuilder<'_>, service: &Service) {
     }
 }
 
+/// Says where the data is that a service no longer mounts, because neither the file nor the image asks for it.
+fn note_unused_volumes(builder: &mut PlanBuilder<'_>, service: &Service) {
+    let (project, observed, name) = (builder.project(), builder.observed(), &service.name);
+    if !builder.is_replaced(name) || !builder.intent().redefines(project, service, observed) {
+        return;
+    }
+    for path in implicit::deployed(project, name, observed) {
+        if !service.mounts.iter().any(|mount| implicit::is_at(mount, &path)) {
+            let key = implicit::key(name, &path);
+            let message =
+                format!("service `{name}` no longer has a volume at `{path}`; the data stays in volume `{key}`");
+            builder.note(message, Some(format!("services.{name}.image")));
+        }
+    }
+}
+
 fn note_given_up(builder: &mut PlanBuilder<'_>) {
     let (project, observed) = (builder.project(), builder.observed());
-    for word in builder.intent().up().iter().flat_map(|options| &options.start_empty) {
-        let mut volumes = project.volumes.iter();
-        let is_in_cloud = volumes.any(|(key, own)| own.cinder.is_some() && [key, &own.name].contains(&word));
-        if !is_in_cloud && !builder.pins().given_up.keys().any(|source| source.is_called(word)) {
-            let message = format!("`--start-empty {word}` has no effect: no such volume is lost");
-            builder.note(message, None);
+    let mounts = project.services.values().flat_map(|service| &service.mounts);
+    let sources: Vec<DataSource> = mounts
+        .filter_map(|mount| crate::backups::source_of(project, mount))
+        .collect();
+    for word in builder.intent().start_empty() {
+        let is_in_cloud = |source: &DataSource| {
+            project
+                .volumes
+                .get(&source.key)
+                .is_some_and(|volume| volume.cinder.is_some())
+        };
+        let mut meant = sources.iter().filter(|source| source.is_called(word)).peekable();
+        // An anonymous volume is in no file.
+        let has_effect = meant.peek().is_none() && word.contains('.') && !word.contains('/')
+            || meant.any(|source| is_in_cloud(source) || super::starts_new(builder, source));
+        if !has_effect {
+            builder.note(
+                format!("`--start-empty {word}` has no effect: no such volume is lost"),
+                None,
+            );
         }
     }
     let mut sources = Vec::from_iter(builder.pins().given_up.keys().cloned());

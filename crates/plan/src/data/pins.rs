@@ -91,11 +91,10 @@ impl Pins {
         }
         self.counts = ReplicaCounts::of(project, observed, intent);
         self.ties = Ties::of(project, observed, &self.counts);
-        let start_empty = intent.and_then(Intent::up).map_or(&[][..], |up| &up.start_empty);
         for source in self.ties.all_sources() {
             let location = Location::of(project, source, observed);
             let mut record = location.current_record();
-            let gives_up = is_in_memory(project, source) || start_empty.iter().any(|word| source.is_called(word));
+            let gives_up = is_in_memory(project, source) || intent.is_some_and(|intent| intent.gives_up(source));
             if gives_up && record.holders.is_empty() && location.hosts_with_files().is_empty() {
                 self.given_up.entry(source.clone()).or_default();
             }
@@ -257,7 +256,7 @@ impl Pins {
         let runs_there = hosts
             .iter()
             .any(|host| request.distance(request.service, host) < usize::MAX);
-        if hosts.len() > 1 && source.former_path.is_some() && !record.spread && !runs_there {
+        if hosts.len() > 1 && source.former_path.is_some() && !runs_there {
             let hosts = hosts.to_vec();
             return Err(PlanError::DataAmbiguous { service, volume, hosts });
         }
@@ -441,6 +440,11 @@ impl Pins {
         }
     }
 
+    /// Returns whether the replicas of a service keep a copy of their paths on each host.
+    pub(crate) fn stays_spread(&self, service: &Service) -> bool {
+        self.counts.stays_spread(service)
+    }
+
     /// Returns whether the lost data of a source is given up.
     pub(crate) fn gives_up(&self, source: &DataSource) -> bool {
         self.given_up.contains_key(source)
@@ -453,7 +457,7 @@ impl Pins {
 }
 
 /// Returns whether a source is a `tmpfs`, whose data would not outlive a reboot either.
-pub(super) fn is_in_memory(project: &Project, source: &DataSource) -> bool {
+pub(crate) fn is_in_memory(project: &Project, source: &DataSource) -> bool {
     let options = project.volumes.get(&source.key).map(|volume| &volume.driver_opts);
     options.is_some_and(|options| options.get("type").is_some_and(|kind| kind == "tmpfs"))
 }

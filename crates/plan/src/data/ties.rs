@@ -1,8 +1,8 @@
 //! Decides which volumes and paths pin each service.
 //!
-//! Local volumes pin all services but global ones. A path pins if a service with one replica can
-//! write to it, and keeps pinning once it was written to. Other replicas use the copy of their
-//! host.
+//! Local volumes and writable paths pin all services but global ones. A service that only reads such a path follows
+//! the writers if it can. Replicas that already write to a path on several hosts stay there, because each of these
+//! hosts may have data.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use super::location::{Location, hosts_of};
 use crate::containers::shared_host;
 use crate::running_service::RunningService;
 use crate::swarm::runtime::{self, Runtime};
-use crate::swarm::service_changes::{is_global, replicas_wanted};
+use crate::swarm::service_changes::is_global;
 use crate::swarm::service_spec;
 use crate::{Intent, placement};
 use hoist_compose::model::{Mount, MountKind, Project, Service};
@@ -19,15 +19,17 @@ use hoist_engine::{Observation, labels};
 
 /// The numbers of replicas after a command, by service name.
 #[derive(Debug, Clone, Default)]
-pub struct ReplicaCounts(BTreeMap<String, u64>);
+pub struct ReplicaCounts {
+    counts: BTreeMap<String, u64>,
+    /// The services whose replicas keep a copy of their writable paths on each host.
+    spread: BTreeSet<String>,
+}
 
 impl ReplicaCounts {
     /// Without an intent, deployed services keep their numbers.
     pub fn of(project: &Project, observed: &Observation, intent: Option<&Intent>) -> Self {
         let count = |service: &Service| {
-            let running = RunningService::of(observed, &service.name);
-            let containers = Some(running.replicas()).filter(|count| *count > 0);
-            let current = running.service.map_or(containers, replicas_wanted);
+            let current = RunningService::of(observed, &service.name).replicas_wanted();
             match intent {
                 // The batches of an upgrade are only steps towards this number.
                 Some(Intent::Replace { replacement, .. }) if replacement.new == service.name => replacement.last,
@@ -36,20 +38,49 @@ impl ReplicaCounts {
                 _ => (current.filter(|count| *count > 0).or(service.deploy.replicas)).unwrap_or(1),
             }
         };
-        let services = project.services.values().filter(|service| !service.mounts.is_empty());
-        ReplicaCounts(services.map(|service| (service.name.clone(), count(service))).collect())
+        // `restore` has written the copy of each host before it deploys the service.
+        let is_restored = |service: &Service| {
+            let mut sources = super::of_service(project, service).into_iter();
+            matches!(intent, Some(Intent::Restore { .. }))
+                && !RunningService::of(observed, &service.name).exists()
+                && sources.any(|source| {
+                    Location::of(project, &source, observed)
+                        .record
+                        .is_some_and(|record| record.spread)
+                })
+        };
+        let mut found = ReplicaCounts::default();
+        for service in project.services.values().filter(|service| !service.mounts.is_empty()) {
+            let replicas = count(service);
+            found.counts.insert(service.name.clone(), replicas);
+            if replicas > 1 && (is_spread(project, service, observed) || is_restored(service)) {
+                found.spread.insert(service.name.clone());
+            }
+        }
+        found
     }
 
     pub(super) fn get(&self, service: &Service) -> u64 {
-        self.0.get(&service.name).copied().unwrap_or(1)
+        self.counts.get(&service.name).copied().unwrap_or(1)
+    }
+
+    pub(super) fn stays_spread(&self, service: &Service) -> bool {
+        self.spread.contains(&service.name)
+    }
+
+    /// Returns whether the data to which a service writes pins it.
+    fn is_pinned_by(&self, service: &Service, written: &[DataSource]) -> bool {
+        written
+            .iter()
+            .any(|source| !source.is_path() || !self.stays_spread(service))
     }
 
     /// Returns the sources that pin regardless of what the hosts have.
     fn always_pinning(&self, project: &Project) -> BTreeSet<DataSource> {
         let services = project.services.values().filter(|service| !is_global(service));
         let sources = services.map(|service| (service, super::of_service(project, service)));
-        let pinned = sources.filter(|(service, own)| self.get(service) <= 1 || own.iter().any(|one| !one.is_path()));
-        pinned.flat_map(|(_, own)| own).collect()
+        let pinned = sources.filter(|(service, written)| self.is_pinned_by(service, written));
+        pinned.flat_map(|(_, written)| written).collect()
     }
 
     /// Returns the paths whose content on the hosts decides about a pin. There are none once each
@@ -80,6 +111,53 @@ impl ReplicaCounts {
     }
 }
 
+/// Returns whether the replicas of a deployed service write to a path without being pinned to its host.
+pub(crate) fn is_spread(project: &Project, service: &Service, observed: &Observation) -> bool {
+    let running = RunningService::of(observed, &service.name);
+    let are_apart = match running.service {
+        Some(found) => running.replicas_wanted() > Some(1) && !found.labels.contains_key(labels::PINNED_TO),
+        None => hosts_of(&running, observed).len() > 1,
+    };
+    let has_copies = |source: &DataSource| {
+        let record = Location::of(project, source, observed).record;
+        source.is_path() && running.writes_to(source) && record.is_none_or(|record| record.spread && !record.shared)
+    };
+    are_apart && !is_global(service) && super::of_service(project, service).iter().any(has_copies)
+}
+
+/// Returns the paths to which services have written, and that no service of the file mounts. Their content decides
+/// whether a service would start without its data.
+pub fn former_paths(project: &Project, observed: &Observation, intent: &Intent) -> BTreeSet<DataSource> {
+    let mounts = project.services.values().flat_map(|service| &service.mounts);
+    let mounted: Vec<DataSource> = mounts.filter_map(|mount| DataSource::of_bind(project, mount)).collect();
+    let mut names: Vec<&str> = Vec::new();
+    for service in project.services.values() {
+        if service.mounts.is_empty() || !intent.redefines(project, service, observed) {
+            continue;
+        }
+        let running = RunningService::of(observed, &service.name);
+        names.extend(running.written().iter().map(|written| written.name));
+        if !running.exists() {
+            let records = observed.data_records.iter().filter(|record| {
+                let mut holders = record.holders.values();
+                holders.any(|holder| holder.services.contains(&service.name))
+            });
+            names.extend(records.map(|record| record.name.as_str()));
+        }
+    }
+    for service in &observed.departed {
+        names.extend(
+            RunningService::of(observed, service)
+                .written()
+                .iter()
+                .map(|written| written.name),
+        );
+    }
+    names.retain(|name| super::is_path(name) && !mounted.iter().any(|source| source.has_name(name)));
+    let sources = names.into_iter().map(|name| DataSource::named(project, observed, name));
+    sources.collect()
+}
+
 /// The sources that pin each service, by service name.
 #[derive(Debug, Clone, Default)]
 pub struct Ties(BTreeMap<String, Vec<DataSource>>);
@@ -101,7 +179,7 @@ impl Ties {
                 let mut own = super::of_service(project, service);
                 let mut pinning = binds.iter().filter(|(source, _)| paths.contains(source));
                 if counts.get(service) <= 1
-                    || own.iter().any(|source| !source.is_path())
+                    || counts.is_pinned_by(service, &own)
                     || pinning.any(|(source, _)| follows(project, service, location(source), observed))
                 {
                     paths.extend(own.extract_if(.., |source| source.is_path()));

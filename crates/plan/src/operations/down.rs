@@ -93,7 +93,13 @@ impl DownPlanOptions {
             !volume.external && self.is_exclusive(project, mounts_it)
         });
         let found = own.flat_map(|(key, _)| volumes::instances(project, key, observed));
-        found.map(|volume| volume.name.as_str()).collect()
+        let implicit = observed.volumes.iter().filter(|volume| {
+            let is_declared = project.volumes.values().any(|declared| declared.name == volume.name);
+            let owner = crate::data::implicit::owner(volume);
+            !is_declared
+                && owner.is_some_and(|service| project.services.contains_key(service) && self.is_chosen(service))
+        });
+        found.chain(implicit).map(|volume| volume.name.as_str()).collect()
     }
 }
 

@@ -11,7 +11,7 @@ pub mod host_updates;
 pub mod hosts;
 pub mod in_service;
 pub(crate) mod left_running;
-pub(crate) mod orphans;
+pub mod orphans;
 pub mod rebalance;
 pub mod revision;
 pub mod rolling;

@@ -1,5 +1,5 @@
-//! Handles orphans: services that run but are no longer in the Compose file. Lists them, or removes
-//! them with `--remove-orphans`.
+//! Handles orphans: services that run but are no longer in the Compose file. On a pool, removes those
+//! that the same files have deployed. Lists the others, or removes them with `--remove-orphans`.
 //!
 //! An orphan may still serve requests for a service of the file, after an upgrade or a rename. So
 //! it stops after the services of the file are up. It stops earlier only if one of them needs its
@@ -10,12 +10,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::rolling::{self, SharedPort};
 use crate::containers::container_changes;
 use crate::data;
+use crate::hazard::{self, Acceptance, Hazard};
 use crate::plan_builder::{PlanBuilder, StepId};
 use crate::replacement::replaces;
 use crate::running_service::{RunningService, is_orphan};
 use crate::swarm::service_changes::is_global;
 use crate::swarm::spec_parts;
-use crate::{Action, ingress};
+use crate::{Action, Intent, ingress};
 use hoist_compose::model::{Project, Service};
 use hoist_engine::observation::{ObservedContainer, ObservedService, Target};
 use hoist_engine::{Observation, labels, models};
@@ -47,13 +48,64 @@ fn orphans<'a>(project: &Project, observed: &'a Observation) -> Orphans<'a> {
     all
 }
 
+/// Returns the names of the orphans.
+pub fn names<'a>(project: &Project, observed: &'a Observation) -> BTreeSet<&'a str> {
+    orphans(project, observed).into_keys().collect()
+}
+
+fn may_remove(builder: &PlanBuilder<'_>, name: &str) -> bool {
+    let intent = builder.intent();
+    intent.removes_orphans() || intent.removes_departed() && builder.observed().departed.contains(name)
+}
+
+/// Finds the orphans that stay, and write to the data on which a service would start.
+pub(crate) fn second_writers(builder: &PlanBuilder<'_>, service: &Service) -> Vec<Hazard> {
+    let (project, observed, intent) = (builder.project(), builder.observed(), builder.intent());
+    let running = RunningService::of(observed, &service.name);
+    if !intent.selects(project, service) || data::implicit::ends(project, service) {
+        return Vec::new();
+    }
+    let mut sources = data::exclusive(project, service);
+    sources.retain(|source| {
+        let mut writable = service.mounts.iter().filter(|mount| !mount.read_only);
+        writable.any(|mount| crate::backups::source_of(project, mount).as_ref() == Some(source))
+            && !data::has_several_writers(project, source)
+            && !(running.replicas() > 0 && running.writes_to(source))
+    });
+    let mut hazards = Vec::new();
+    for name in names(project, observed) {
+        let orphan = RunningService::of(observed, name);
+        // An upgrade stops the old service first.
+        let is_upgraded = matches!(intent, Intent::Replace { replacement, .. } if replacement.old == name);
+        let runs = orphan.replicas() > 0 && orphan.label(labels::JOB).is_none();
+        if is_upgraded || may_remove(builder, name) || !runs {
+            continue;
+        }
+        hazards.extend(
+            sources
+                .iter()
+                .filter(|source| orphan.writes_to(source))
+                .map(|source| Hazard {
+                    path: hazard::mounts_of(service),
+                    harm: format!(
+                        "service `{}` would write to `{}` together with `{name}`, which runs and is not in the file",
+                        service.name, source.key
+                    ),
+                    remedy: format!("run `hoist up --remove-orphans`, which removes `{name}` first"),
+                    acceptance: Some(Acceptance::shared(source)),
+                }),
+        );
+    }
+    hazards
+}
+
 /// Plans the removal of orphans that block a service from starting, and makes that service wait for
 /// it.
 pub(crate) fn remove_blocking_orphans(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
-    if !builder.intent().removes_orphans() {
-        return;
-    }
     for (name, orphan) in orphans(builder.project(), builder.observed()) {
+        if !may_remove(builder, name) {
+            continue;
+        }
         let blocked: Vec<(&Service, String)> = chosen
             .iter()
             .filter_map(|service| Some((*service, blocks(builder, name, &orphan, service)?)))
@@ -87,12 +139,14 @@ fn blocks(builder: &PlanBuilder<'_>, name: &str, orphan: &Orphan<'_>, service: &
     }
     // During an upgrade from one to the other, both ran on the same volumes.
     let upgraded = found.labels().is_some_and(|own| replaces(own, &service.name));
-    if upgraded || RunningService::of(observed, &service.name).replicas() > 0 {
+    if upgraded {
         return None;
     }
+    let running = RunningService::of(observed, &service.name);
     let mounted = orphan.volumes();
     let mut sources = data::exclusive(builder.project(), service);
     sources.retain(|source| !source.is_path() || builder.pins().of_service(service).is_some());
+    sources.retain(|source| running.replicas() == 0 || !running.writes_to(source));
     let shared = sources
         .into_iter()
         .find(|source| mounted.contains(source.name.as_str()))?
@@ -121,23 +175,29 @@ impl<'a> Orphan<'a> {
 }
 
 /// Plans the removal of the remaining orphans, after all services of the file are up and their
-/// routes work. Without `--remove-orphans`, adds a note that lists them.
+/// routes work. Adds a note that lists those that stay.
 pub(crate) fn remove_or_name(builder: &mut PlanBuilder<'_>) {
+    let intent = builder.intent();
     let mut orphans = orphans(builder.project(), builder.observed());
-    if !builder.intent().removes_orphans() {
-        let is_wanted = !builder.intent().has(|options| options.ignore_orphans);
-        if let Some(message) = note(builder.project(), builder.observed()).filter(|_| is_wanted) {
-            builder.note(message, None);
-        }
-        return;
+    orphans.retain(|name, _| !builder.has_removals(name));
+    // A command for single services leaves the others alone, and an upgrade can still be rolled back.
+    let is_final = intent.named().is_empty() && intent.in_service().is_none();
+    let goes = |name: &str| intent.removes_orphans() || is_final && may_remove(builder, name);
+    let staying: Vec<&str> = orphans
+        .extract_if(.., |name, _| !goes(name))
+        .map(|(name, _)| name)
+        .collect();
+    if !intent.has(|options| options.ignore_orphans)
+        && let Some(message) = note_of(staying)
+    {
+        builder.note(message, None);
     }
     for found in &builder.observed().containers {
         let has_ended = found.is_one_off() && found.state == "exited" && !is_orphan(builder.project(), &found.labels);
-        if has_ended && builder.intent().up().is_some() {
+        if has_ended && intent.has(|options| options.remove_orphans) {
             builder.remove_container(found, "left by `run`");
         }
     }
-    orphans.retain(|name, _| !builder.has_removals(name));
     keep_needed(builder, &mut orphans);
     if let Target::Cluster(cluster) = builder.target()
         && orphans.values().any(Orphan::has_route)
@@ -204,7 +264,12 @@ fn remove(builder: &mut PlanBuilder<'_>, name: &str, orphan: &Orphan<'_>, after:
 
 /// Names the orphans, if there are any.
 pub(super) fn note(project: &Project, observed: &Observation) -> Option<String> {
-    let names = Vec::from_iter(orphans(project, observed).keys().map(|name| format!("`{name}`"))).join(", ");
+    note_of(names(project, observed))
+}
+
+fn note_of<'a>(names: impl IntoIterator<Item = &'a str>) -> Option<String> {
+    let names: Vec<String> = names.into_iter().map(|name| format!("`{name}`")).collect();
+    let names = names.join(", ");
     (!names.is_empty())
         .then(|| format!("still running and no longer in the file: {names} (`--remove-orphans` removes them)"))
 }

@@ -4,6 +4,7 @@
 //! the rest comes from earlier revisions. A revision has the names of configs and secrets, never
 //! the content of a secret. `deploy` stores revisions.
 
+mod departed;
 mod difference;
 #[doc(hidden)]
 pub mod encrypted;
@@ -22,6 +23,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+pub use departed::deployed_by;
 pub use difference::{DiffSection, Side, ValueChange, differences};
 pub use failed::{FailedChange, FailedResult};
 pub use prune::{Obsolete, obsolete};

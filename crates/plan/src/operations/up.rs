@@ -19,7 +19,7 @@ use crate::resources::{encryption, host_paths, images, networks, recreated};
 use crate::running_service::RunningService;
 use crate::swarm::runtime::{self, Runtime};
 use crate::swarm::service_changes::is_global;
-use crate::{Intent, Plan, PlanError, order, preflight, registry_mirror};
+use crate::{Intent, Plan, PlanError, hazard, order, preflight, registry_mirror};
 use hoist_compose::model::{Project, Service};
 use hoist_engine::labels;
 use hoist_engine::observation::{Cluster, Target};
@@ -51,7 +51,7 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     }
     errors.extend(preflight::check(&mut builder, &planned));
     if !errors.is_empty() {
-        return Err(errors);
+        return Err(hazard::with_errors(&builder, &planned, errors));
     }
     data::notes::add(&mut builder, &planned);
     crate::jobs::add_notes(&mut builder, &chosen);
@@ -60,6 +60,10 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
         registry_mirror::pull_after(&mut builder, mirror);
     }
     orphans::remove_or_name(&mut builder);
+    let hazards = hazard::with_errors(&builder, &planned, Vec::new());
+    if !hazards.is_empty() {
+        return Err(hazards);
+    }
     recreated::remove_renamed_networks(&mut builder);
     if let Some(cluster) = cluster {
         ingress::settle(&mut builder, cluster);

@@ -6,6 +6,7 @@ use super::PlanBuilder;
 use crate::containers::container_changes;
 use crate::ingress::IngressPlan;
 use crate::operations::orphans;
+use crate::preflight::placeholders;
 use crate::resources::images;
 use crate::running_service::RunningService;
 use crate::{Action, NetworkPlan, Plan, Reason, Step, order};
@@ -230,6 +231,13 @@ impl PlanBuilder<'_> {
     pub(crate) fn remove_container(&mut self, found: &ObservedContainer, reason: &str) -> Option<StepId> {
         let is_first = self.steps.removed_containers.insert(found.id.clone());
         is_first.then(|| self.push(container_changes::removal(found, None), Vec::new(), reason))
+    }
+
+    /// Returns whether a step deletes a volume.
+    pub(crate) fn deletes(&self, source: &crate::data::DataSource) -> bool {
+        let is_meant = |name: &str| name == source.name || placeholders::expands_to(&source.name, name);
+        self.steps()
+            .any(|step| matches!(&step.action, Action::RemoveVolume { name, .. } if is_meant(name)))
     }
 
     pub(crate) fn removes_container(&self, id: &str) -> bool {

@@ -1,15 +1,17 @@
 //! Handles anonymous volumes: those of `volumes: [/data]`, and those of an image's `VOLUME` if the
 //! file mounts nothing there.
 //!
-//! Adds a note to the plan when new replicas cannot keep the data of the old ones. A new container
-//! on the same engine takes over the volumes: see `deploy::steps::carried_volumes`.
+//! A new container on the same engine takes over the volumes: see `deploy::steps::carried_volumes`. On a pool, those
+//! with data become [implicit volumes](crate::data::implicit).
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
+use crate::data::disposable::is_disposable;
 use crate::plan_builder::PlanBuilder;
 use crate::{Action, ContainerPlan};
 use hoist_compose::model::{MountKind, Project, Service};
+use hoist_engine::data_records::AnonymousVolume;
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{Observation, labels};
 
@@ -28,7 +30,9 @@ pub(crate) fn carried<'a>(
                 && !matches!(&mount.kind, MountKind::Volume { volume: None, .. })
         })
     };
-    paths([current]).into_iter().find(|path| carries && !otherwise(path))
+    let anonymous = current.volumes.iter().filter(|volume| volume.is_anonymous());
+    let mut paths = anonymous.map(|volume| volume.target.as_str());
+    paths.find(|path| carries && !otherwise(path))
 }
 
 /// Adds a note if a container moves to another host without the data of its anonymous volumes.
@@ -41,7 +45,13 @@ pub(crate) fn note_data_left_behind(
     if planned.host == current.host || builder.intent().renews_volumes() {
         return;
     }
-    let Some(paths) = list(&paths([current])) else { return };
+    let mut left = paths([current]);
+    for copy in crate::data::carry_over::planned(builder) {
+        for volume in current.volumes.iter().filter(|volume| volume.name == copy.from.name) {
+            left.remove(volume.target.as_str());
+        }
+    }
+    let Some(paths) = list(&left) else { return };
     let message = format!(
         "container `{}` moves from {} to {} without its data at {paths}: anonymous volumes do not move; use a named \
          volume to keep the service on its host",
@@ -50,23 +60,39 @@ pub(crate) fn note_data_left_behind(
     builder.note(message, Some(format!("services.{}.volumes", service.name)));
 }
 
-/// Adds a note if replacing the replicas of a Swarm service deletes data.
-///
-/// The cluster creates a new container with new anonymous volumes for each replica. It removes the
-/// old container together with its anonymous volumes.
-pub(crate) fn note_deleted_data(builder: &mut PlanBuilder<'_>, service: &Service) {
-    let cluster = &builder.observed().replicas;
-    let running = cluster.iter().filter(|found| runs(found, &service.name));
-    let Some(paths) = list(&paths(running)) else { return };
-    let message = format!(
-        "service `{}`: replacing its replicas deletes their data at {paths}, which is in anonymous volumes; \
-         use a named volume to keep data",
-        service.name,
-    );
-    builder.note(message, Some(format!("services.{}.volumes", service.name)));
+/// An anonymous volume of a replica.
+pub(crate) struct AnonymousData {
+    pub volume: AnonymousVolume,
+    /// The path in the replica, in its normal form.
+    pub target: String,
+    pub is_running: bool,
 }
 
-/// Returns the paths at which running replicas of a service have anonymous volumes, on either
+/// Returns the anonymous volumes with data that the replicas of a service have. Swarm starts no container twice, so
+/// its ended ones do not count.
+pub(crate) fn with_data(observed: &Observation, service: &str) -> Vec<AnonymousData> {
+    let tasks = observed.replicas.iter().filter(|found| found.is_running());
+    let replicas = tasks.chain(observed.replica_containers());
+    let mut all = Vec::new();
+    for replica in replicas.filter(|found| found.service() == service) {
+        let volumes = replica.volumes.iter().filter(|volume| volume.is_anonymous());
+        all.extend(
+            volumes
+                .filter(|volume| !is_disposable(&volume.target))
+                .map(|volume| AnonymousData {
+                    volume: AnonymousVolume {
+                        host: replica.host.clone(),
+                        name: volume.name.clone(),
+                    },
+                    target: hoist_compose::normal_path(&volume.target),
+                    is_running: replica.is_running(),
+                }),
+        );
+    }
+    all
+}
+
+/// Returns the paths at which running replicas of a service have data in anonymous volumes, on either
 /// runtime.
 pub(crate) fn of_service<'a>(observed: &'a Observation, service: &str) -> BTreeSet<&'a str> {
     let all = observed.replicas.iter().chain(&observed.containers);
@@ -106,17 +132,17 @@ pub fn removals<'a>(project: &Project, containers: impl IntoIterator<Item = &'a 
     actions
 }
 
-/// Returns the paths at which containers have anonymous volumes.
-pub(crate) fn paths<'a>(containers: impl IntoIterator<Item = &'a ObservedContainer>) -> BTreeSet<&'a str> {
+/// Returns the paths at which containers have data in anonymous volumes.
+pub fn paths<'a>(containers: impl IntoIterator<Item = &'a ObservedContainer>) -> BTreeSet<&'a str> {
     let volumes = containers.into_iter().flat_map(|container| &container.volumes);
     volumes
-        .filter(|volume| volume.is_anonymous())
+        .filter(|volume| volume.is_anonymous() && !is_disposable(&volume.target))
         .map(|volume| volume.target.as_str())
         .collect()
 }
 
 /// Returns paths as text: `` `/data`, `/logs` ``. `None` if there are none.
-pub(crate) fn list(paths: &BTreeSet<&str>) -> Option<String> {
+pub fn list(paths: &BTreeSet<&str>) -> Option<String> {
     let paths: Vec<String> = paths.iter().map(|path| format!("`{path}`")).collect();
     (!paths.is_empty()).then(|| paths.join(", "))
 }

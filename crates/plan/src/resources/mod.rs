@@ -9,6 +9,7 @@ pub mod images;
 pub mod kept_images;
 pub(crate) mod mtu;
 pub(crate) mod networks;
+pub mod next_image;
 pub(crate) mod objects;
 pub mod old_images;
 pub mod own_names;

@@ -1,19 +1,17 @@
 //! Plans the recreation of networks and volumes that differ from the Compose file. An engine cannot
 //! change them, so their users stop first.
 //!
-//! A network is recreated automatically. A volume needs `--recreate-volumes`, because its data
-//! would be lost.
+//! A network is recreated automatically. A volume needs an option that names the loss of its data.
 
 use std::collections::BTreeMap;
 
 use super::networks::{self, Overlay};
-use super::{encryption, mtu, volumes};
-use crate::comparison;
+use super::{anonymous_volumes, encryption, mtu, volumes};
 use crate::operations::orphans;
 use crate::plan_builder::{PlanBuilder, StepId};
 use crate::preflight::placeholders;
 use crate::running_service::RunningService;
-use crate::{Action, VolumePlan, engine_types};
+use crate::{Action, Reason, VolumePlan, comparison, data, engine_types};
 use hoist_compose::model::{Service, Volume};
 use hoist_engine::labels;
 use hoist_engine::observation::{ObservedContainer, ObservedNetwork, ObservedVolume};
@@ -99,9 +97,12 @@ pub(crate) fn remove_renamed_networks(builder: &mut PlanBuilder<'_>) {
 }
 
 /// Adds a note for each volume that has another name in the file now, because its data stays in the
-/// former one.
+/// former one. On a pool, that is a hazard instead.
 pub(crate) fn note_renamed_volumes(builder: &mut PlanBuilder<'_>) {
     let (project, observed) = (builder.project(), builder.observed());
+    if observed.target().is_cluster() {
+        return;
+    }
     for found in &observed.volumes {
         let is_own = found.labels.get(labels::PROJECT) == Some(&project.name);
         let key = found.labels.get(labels::VOLUME).filter(|_| is_own);
@@ -162,11 +163,19 @@ pub(crate) fn recreate_volumes(builder: &mut PlanBuilder<'_>, chosen: &[&Service
             .filter(|found| found.labels.get(labels::PROJECT) == Some(&project.name));
         for found in own {
             let differences = comparison::volume::differences(found, &as_expanded(volume, found));
-            if differences.is_empty() {
+            let intent = builder.intent();
+            let is_renewed = volume.labels.get(labels::IMPLICIT).is_some_and(|service| {
+                // If a replica has an anonymous volume instead, the option means that one.
+                intent.renews_volumes()
+                    && intent.replaces_all(service)
+                    && anonymous_volumes::with_data(observed, service).is_empty()
+            });
+            if differences.is_empty() && !is_renewed {
                 continue;
             }
             let path = format!("volumes.{key}");
-            if !builder.intent().recreates_volumes() {
+            let is_given_up = has_other_driver(volume, found) && intent.gives_up(&data::of_volume(project, key));
+            if !(intent.recreates_volumes() || is_given_up || is_renewed) {
                 let message = format!(
                     "volume `{key}` on {} differs from the file and stays as it is, because it has data; \
                      `hoist up --recreate-volumes` deletes the volume with its data and creates it again",
@@ -180,7 +189,12 @@ pub(crate) fn recreate_volumes(builder: &mut PlanBuilder<'_>, chosen: &[&Service
                 name: found.name.clone(),
                 host: found.host.clone(),
             };
-            let removed = builder.push(action, removed, differences);
+            let reason = if is_renewed {
+                Reason::from("requested")
+            } else {
+                differences.into()
+            };
+            let removed = builder.push(action, removed, reason);
             if has_placeholders(volume) {
                 // Only Swarm can expand the placeholders. It creates the volume when the replica
                 // starts.
@@ -197,6 +211,14 @@ pub(crate) fn recreate_volumes(builder: &mut PlanBuilder<'_>, chosen: &[&Service
             builder.before_all_services(created);
         }
     }
+}
+
+/// Returns whether the file keeps the data of a volume elsewhere than its engine does.
+pub(crate) fn has_other_driver(volume: &Volume, found: &ObservedVolume) -> bool {
+    let differences = comparison::volume::differences(found, &as_expanded(volume, found));
+    differences
+        .iter()
+        .any(|difference| difference.path.starts_with("driver"))
 }
 
 fn has_placeholders(volume: &Volume) -> bool {

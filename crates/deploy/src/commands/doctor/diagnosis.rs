@@ -192,6 +192,7 @@ pub fn diagnose(examined: &Examination) -> Vec<Finding> {
     findings.extend(probes::not_run(examined));
     for (check, all) in [
         (Check::Host, &examined.kernel_notes),
+        (Check::Data, &examined.hazards),
         (Check::Ingress, &examined.address_problems),
         (Check::Ingress, &examined.record_problems),
     ] {

@@ -104,6 +104,7 @@ pub(super) async fn examine(
     match Box::pin(observe(project, &survey)).await {
         Ok(observed) => {
             examined.record_problems = hoist_plan::controller::of_records(&observed);
+            examined.hazards = hoist_plan::hazard::problems(project, &observed);
             examined.lost_data = lost_data::lost(project, operator, &survey, observed);
         }
         Err(reason) => examined.data_unchecked = Some(reason),

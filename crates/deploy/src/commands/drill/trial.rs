@@ -22,7 +22,6 @@ use crate::pool::{self, Pool};
 use hoist_compose::Project;
 use hoist_engine::error::cause_chain;
 use hoist_hosts::Host;
-use hoist_plan::UpOptions;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the twin must be whole before it counts as recovered. A host that comes back reports
@@ -223,7 +222,7 @@ impl Trial<'_> {
         self.operator
             .events
             .note("the twin has not recovered by itself, so `up` runs");
-        match up::up(Arc::clone(self.project), &self.quiet(), &UpOptions::default()).await {
+        match up::up(Arc::clone(self.project), &self.quiet(), &super::twin::up_options()).await {
             Ok(()) => {}
             Err(error @ DeployError::Interrupted { .. }) => return Err(error),
             Err(error) => self.operator.events.warn_with(

@@ -172,6 +172,14 @@ fn nodes(twin: &Project) -> Vec<ObservedNode> {
     nodes.collect()
 }
 
+/// Returns the options that deploy a twin, which is meant to start without the project's data.
+pub(super) fn up_options() -> hoist_plan::UpOptions {
+    hoist_plan::UpOptions {
+        is_second_project: true,
+        ..Default::default()
+    }
+}
+
 impl Twin {
     /// Removes services that need the cloud or containers of the real pool.
     fn leave_out_services(&mut self) {

@@ -222,7 +222,7 @@ fn ending_replicas<'a>(targets: &'a Targets, service: &'a str) -> Vec<&'a Observ
     if let Some(volume) = running
         .iter()
         .flat_map(|found| &found.volumes)
-        .find(|volume| volume.is_anonymous())
+        .find(|volume| volume.is_anonymous() && !hoist_plan::data::disposable::is_disposable(&volume.target))
     {
         targets.context.events.warn_with(
             format!(

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures_util::future::BoxFuture;
 
 use super::{change, needs_groups, nodes_of};
-use crate::error::DeployError;
+use crate::error::{DeployError, LocatedError};
 use crate::operator::Operator;
 use crate::pipeline::planner::{Description, Planner, Planning};
 use crate::pipeline::{self, Planned};
@@ -13,7 +13,8 @@ use crate::session::Session;
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Observation, labels};
-use hoist_plan::operations::draining::Draining;
+use hoist_plan::hazard;
+use hoist_plan::operations::draining::{Draining, ServiceMove};
 use hoist_plan::{Action, Note, Plan, Step};
 
 /// The hosts to drain in turn, each with the effects on its replicas.
@@ -69,6 +70,13 @@ impl Planner for Drain<'_> {
                 .filter_map(|found| found.labels.get(labels::SERVICE).cloned())
                 .collect();
             let all = planned.add_drains(session, observed, &hosts, true).await?;
+            let of_move = |moved: &ServiceMove| {
+                let found = observed.services.iter().find(|found| found.id == moved.id)?;
+                let name = found.labels.get(labels::SERVICE)?;
+                hazard::of_new_replica(&session.project, name, moved.replicas, moved.data.as_ref()?)
+            };
+            let hazards = all.iter().flat_map(|effects| &effects.moves).filter_map(of_move);
+            LocatedError::refuse(&session.project, hazards.collect())?;
             for ((host, node), effects) in hosts.into_iter().zip(nodes).zip(all) {
                 planned.outages.extend(effects.lasting_outages(&host));
                 // A real run reports these as they happen.

@@ -6,7 +6,7 @@ use super::{is_global, replicas_wanted};
 use crate::operations::rebalance;
 use crate::plan_builder::{PlanBuilder, StepId, readiness};
 use crate::preflight::engine_versions;
-use crate::resources::{anonymous_volumes, host_paths, images};
+use crate::resources::{host_paths, images};
 use crate::swarm::release::{Release, quick_checks};
 use crate::swarm::replicas::{self, Replicas};
 use crate::swarm::{pin, runtime, stopped, update_order};
@@ -156,7 +156,6 @@ impl<'a> PlacedService<'a> {
         builder.claim(service, claim);
         if self.running.is_some() && (planned.force || comparison::replaces_replicas(differences)) {
             builder.mark_replaced(service);
-            anonymous_volumes::note_deleted_data(builder, service);
         }
         true
     }
@@ -199,6 +198,7 @@ impl<'a> PlacedService<'a> {
         }
         let mut before = builder.prerequisites(self.service);
         if let Some(reason) = &change {
+            data::carry_over::push(builder, self.service, &mut before);
             if self.running.is_none() || planned.force || comparison::replaces_replicas(&reason.differences) {
                 crate::swarm::service_spec::drop_image_check(builder.project(), self.service, &mut planned.spec);
                 planned.release.replaces = true;

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 
 use hoist_engine::labels;
 use hoist_engine::observation::{
-    MountedVolume, ObservedContainer, ObservedNetwork, ObservedNode, ObservedService, ObservedTask, TaskState,
+    ObservedContainer, ObservedNetwork, ObservedNode, ObservedService, ObservedTask, TaskState,
 };
 use hoist_engine::quorum::QuorumAnswer;
 
@@ -25,6 +25,8 @@ pub struct Examination {
     pub cluster: Option<Result<ClusterState, String>>,
     /// The data of the project on hosts that are gone.
     pub lost_data: Vec<hoist_plan::data::LostData>,
+    /// The ways in which running services lose or damage data.
+    pub hazards: Vec<hoist_plan::problem::Problem>,
     /// Why [`Self::lost_data`] is not known.
     pub data_unchecked: Option<String>,
     /// Why the report of the routers is not known.
@@ -261,7 +263,7 @@ impl Examination {
                 name: container.name.clone(),
                 host: container.host.clone(),
                 labels: container.labels.clone(),
-                has_anonymous_volume: container.volumes.iter().any(MountedVolume::is_anonymous),
+                has_anonymous_volume: !hoist_plan::resources::anonymous_volumes::paths([container]).is_empty(),
                 ..Replica::default()
             };
             let task = container.labels.get(labels::TASK);

@@ -1,0 +1,98 @@
+//! Tests that everyday edits of a file keep the data of a pool, or are refused with a hint that works.
+
+use hoist_test_support::{Project, docker, inside};
+
+use super::{host, says};
+use crate::shared::projects::empty_project;
+
+const TINY: &str = "
+x-hosts: {lab: {count: 2, local: {image: hoist-test-host}}}
+x-tiny: &tiny {image: 'busybox:latest', pull_policy: never, init: true, command: [sleep, 1d]}
+";
+
+fn in_service(project: &Project, service: &str, script: &str) -> String {
+    let output = project.hoist(&["exec", "-T", service, "sh", "-ec", script]);
+    output.trim().to_owned()
+}
+
+fn replicas(project: &Project, service: &str) -> Vec<usize> {
+    project.hosts().iter().map(|host| host.running(service).len()).collect()
+}
+
+#[test]
+fn everyday_edits_keep_the_data_or_are_refused() {
+    let mut project = empty_project("edits");
+    let image = format!("{}-store", project.name);
+    project.cleanup.image(&image);
+    project.write(
+        "store/Dockerfile",
+        "FROM busybox:latest\nENV PG_MAJOR=15 PGDATA=/rows\nVOLUME /rows\n",
+    );
+    docker(&["build", "--tag", &image, project.path("store").to_str().unwrap()]);
+    let mut file = format!(
+        "{TINY}services:
+  store: {{<<: *tiny, image: {image}, environment: {{V: '1'}}}}
+  db: {{<<: *tiny, volumes: ['data:/d']}}
+  web: {{<<: *tiny, volumes: ['./uploads:/uploads', /app/node_modules], deploy: {{replicas: 4}}}}
+volumes: {{data: {{labels: {{team: a}}}}}}"
+    );
+    project.compose(&file);
+    project.hoist(&["up"]);
+    let mut edit = |from: &str, to: &str| {
+        file = file.replace(from, to);
+        project.compose(&file);
+    };
+    assert!(replicas(&project, "web").contains(&4));
+    in_service(&project, "store", "echo 15 >/rows/PG_VERSION");
+    in_service(&project, "db", "echo kept >/d/row");
+
+    edit("V: '1'", "V: '2'");
+    edit("team: a", "team: b");
+    project.hoist(&["up", "--yes"]);
+    assert_eq!(in_service(&project, "store", "cat /rows/PG_VERSION"), "15");
+    assert_eq!(in_service(&project, "db", "cat /d/row"), "kept");
+    says(&project, "scale store=2", 12, "its own data at `/rows`");
+    for to in ["lab-1", "lab-2"] {
+        project.hoist(&["volumes", "move", "store.rows", to]);
+    }
+    assert_eq!(in_service(&project, "store", "cat /rows/PG_VERSION"), "15");
+
+    edit("data", "rows");
+    says(&project, "up --yes", 12, "set `name: ");
+    edit("{labels: {team: b}}", &format!("{{name: {}_data}}", project.name));
+    edit("db:", "postgres:");
+    says(&project, "up", 0, "`db` stops before `postgres` starts");
+    assert_eq!(replicas(&project, "db"), [0, 0]);
+    assert_eq!(in_service(&project, "postgres", "cat /d/row"), "kept");
+
+    project.write(
+        "store/Dockerfile",
+        "FROM busybox:latest\nENV PG_MAJOR=17 PGDATA=/rows\nVOLUME /rows\n",
+    );
+    docker(&["build", "--tag", &image, project.path("store").to_str().unwrap()]);
+    says(
+        &project,
+        "plan",
+        12,
+        "PostgreSQL 17 cannot open the data of service `store`",
+    );
+
+    project.hoist(&["stop", "postgres"]);
+    for name in ["lab-1", "lab-2"] {
+        let volume = format!("{}_data", project.name);
+        let script = format!("docker ps -aq -f volume={volume} | xargs -r docker rm; docker volume rm -f {volume}");
+        inside(&host(&project, name).id, &script);
+    }
+    says(&project, "start postgres", 12, "was deleted on");
+    says(&project, "up postgres", 12, "`hoist up --start-empty rows`");
+    project.hoist(&["up", "--start-empty", "rows", "postgres"]);
+
+    project.hoist(&["down", "--volumes"]);
+    for name in ["lab-1", "lab-2"] {
+        let left = inside(
+            &host(&project, name).id,
+            &format!("docker volume ls -q -f name={}", project.name),
+        );
+        assert_eq!(left.trim(), "");
+    }
+}
