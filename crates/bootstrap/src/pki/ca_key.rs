@@ -73,7 +73,7 @@ pub(super) fn commit(folder: &Path, ca: &Certificate) -> Result<(), TrustError> 
     if other.exists() {
         std::fs::remove_file(&other).map_err(TrustError::of_file("remove", &other))?;
     }
-    std::fs::rename(&next, folder.join(name)).map_err(TrustError::of_file("rename", &next))
+    hoist_base::private_file::rename(&next, &folder.join(name)).map_err(TrustError::of_file("rename", &next))
 }
 
 /// The operator's passphrase. Clones share the decrypted key, so that a run decrypts it only once.

@@ -234,7 +234,8 @@ impl CertificateStore {
         let next = self.read(NEXT_KEY)?.and_then(|text| KeyPair::from_pem(&text).ok());
         if next.is_some_and(|next| record.operators.iter().any(|one| one.key == PublicKey::of(&next))) {
             let path = self.folder.join(NEXT_KEY);
-            fs::rename(&path, self.folder.join(KEY)).map_err(TrustError::of_file("rename", &path))?;
+            hoist_base::private_file::rename(&path, &self.folder.join(KEY))
+                .map_err(TrustError::of_file("rename", &path))?;
         }
         ca_key::commit(&self.folder, &record.ca.certificate)
     }

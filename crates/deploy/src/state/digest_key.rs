@@ -3,12 +3,12 @@
 //! For a pool, it is the pool key, which all its operators have. For a single engine, it is a file
 //! in the state directory.
 
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
+use std::io;
 use std::path::Path;
 
 use crate::error::DeployError;
 use crate::operator::Operator;
+use hoist_base::private_file;
 use hoist_compose::{Project, Service};
 use hoist_plan::resources::project_files;
 
@@ -43,9 +43,8 @@ pub fn of_pool(project: &Project, operator: &Operator) -> Result<Vec<u8>, Deploy
 ///
 /// # Errors
 ///
-/// The state directory cannot be read or written.
+/// The state directory cannot be read or written, or the key is empty.
 pub(super) fn of(state: &Path, pool: Option<&str>) -> Result<Vec<u8>, DeployError> {
-    let fail = |path: &Path, error: std::io::Error| DeployError::content("digest key", path.display(), error);
     if let Some(pool) = pool {
         let key =
             hoist_bootstrap::pki::pool_key(state, pool).map_err(|error| DeployError::Cluster(error.of_pool(pool)))?;
@@ -53,40 +52,27 @@ pub(super) fn of(state: &Path, pool: Option<&str>) -> Result<Vec<u8>, DeployErro
         return Ok(key.unwrap_or_default());
     }
     let path = state.join("digest-key");
-    let existing = || match std::fs::read(&path) {
-        // An interrupted run of an older version can have left an empty file.
-        Ok(key) => Ok(Some(key).filter(|key| !key.is_empty())),
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(fail(&path, error)),
-    };
-    if let Some(key) = existing()? {
-        return Ok(key);
-    }
-    std::fs::create_dir_all(state).map_err(|error| fail(state, error))?;
-    let mut key = [0_u8; 32];
-    aws_lc_rs::rand::fill(&mut key).map_err(|_| fail(&path, std::io::Error::other("no random numbers")))?;
-    // Other processes see the whole key or none.
-    let new = state.join(format!("digest-key.{}", std::process::id()));
-    let written = std::fs::OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&new)
-        .and_then(|mut file| file.write_all(&key));
-    written.map_err(|error| fail(&new, error))?;
-    let linked = std::fs::hard_link(&new, &path);
-    if linked.is_err() {
-        // Another process created the key first, so use that one.
-        if let Some(key) = existing()? {
-            std::fs::remove_file(&new).map_err(|error| fail(&new, error))?;
-            return Ok(key);
+    read_or_create(&path).map_err(|error| DeployError::content("digest key", path.display(), error))
+}
+
+fn read_or_create(path: &Path) -> io::Result<Vec<u8>> {
+    if !path.try_exists()? {
+        let mut key = [0_u8; 32];
+        aws_lc_rs::rand::fill(&mut key).map_err(|_| io::Error::other("no random numbers"))?;
+        match private_file::create(path, key) {
+            // Another process was first, and its key counts.
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+            created => created?,
         }
-        std::fs::rename(&new, &path).map_err(|error| fail(&path, error))?;
-        return Ok(key.to_vec());
     }
-    std::fs::remove_file(&new).map_err(|error| fail(&new, error))?;
-    Ok(key.to_vec())
+    let key = std::fs::read(path)?;
+    if key.is_empty() {
+        return Err(io::Error::other(
+            "the file is empty; restore it, or delete it to get a new key, with which `hoist up` replaces all \
+             containers that have configs or secrets",
+        ));
+    }
+    Ok(key)
 }
 
 #[cfg(test)]
@@ -94,14 +80,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn digest_key_is_reused_and_replaced_if_empty() {
+    fn digest_key_is_reused_and_refused_if_empty() {
         let state = tempfile::tempdir().unwrap();
+        let path = state.path().join("digest-key");
         let key = of(state.path(), None).unwrap();
         assert_eq!(key.len(), 32);
         assert_eq!(of(state.path(), None).unwrap(), key);
-        std::fs::write(state.path().join("digest-key"), "").unwrap();
-        let new = of(state.path(), None).unwrap();
-        assert_eq!((new.len(), of(state.path(), None).unwrap() == new), (32, true));
+
+        std::fs::write(&path, "").unwrap();
+        let refusal = of(state.path(), None).unwrap_err().to_string();
+        assert!(refusal.contains("is empty"), "{refusal}");
+
+        std::fs::remove_file(&path).unwrap();
+        assert_ne!(of(state.path(), None).unwrap(), key);
         assert_eq!(std::fs::read_dir(state.path()).unwrap().count(), 1);
     }
 }

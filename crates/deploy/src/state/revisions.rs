@@ -8,7 +8,6 @@ mod load;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use flate2::Compression;
@@ -21,6 +20,7 @@ pub use load::{check_files, load};
 
 use crate::error::DeployError;
 use crate::operator::Operator;
+use hoist_base::private_file;
 use hoist_compose::Project;
 use hoist_engine::error::{Logged, unless_missing};
 use hoist_engine::objects::{VersionedConfig, object_name};
@@ -151,7 +151,7 @@ impl Revisions {
             }
             Storage::Folder(folder) => {
                 let path = folder.join(format!("{}.json.gz", revision.number));
-                write_private(folder, &path, &content).map_err(|error| unreadable(path.display(), &error))?;
+                private_file::write(&path, &content).map_err(|error| unreadable(path.display(), &error))?;
             }
         }
         Ok(())
@@ -334,20 +334,6 @@ fn files(folder: &Path) -> std::io::Result<Vec<PathBuf>> {
 fn is_revision(path: &std::io::Result<PathBuf>) -> bool {
     path.as_ref()
         .map_or(true, |path| path.to_string_lossy().ends_with(".json.gz"))
-}
-
-/// Writes a file that only this user can read. An interruption leaves no partial file at `path`.
-fn write_private(folder: &Path, path: &Path, content: &[u8]) -> std::io::Result<()> {
-    std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
-    let interim = path.with_extension("new");
-    let mut file = std::fs::OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&interim)?;
-    file.write_all(content)?;
-    std::fs::rename(&interim, path)
 }
 
 #[cfg(test)]

@@ -1,13 +1,14 @@
 //! Writes Docker contexts, in the format in which the `docker` command stores them.
 
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::{DirBuilderExt, symlink};
+use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::state::labels;
+use hoist_base::private_file;
 
 /// The contexts of one user.
 pub struct ContextStore(PathBuf);
@@ -64,11 +65,10 @@ impl ContextStore {
     ///
     /// A file cannot be written.
     pub fn write(&self, pool: &str, context: &DockerContext) -> io::Result<()> {
-        let create = |folder: &Path| std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder);
         self.remove(&context.name)?;
         if let Some(originals) = &context.certificates {
             let folder = self.certificates(&context.name);
-            create(&folder)?;
+            private_file::create_folder(&folder)?;
             for file in ["ca.pem", "cert.pem", "key.pem"] {
                 symlink(originals.join(file), folder.join(file))?;
             }
@@ -78,12 +78,8 @@ impl ContextStore {
             "Metadata": {"Description": format!("host {} of pool {pool}", context.host), labels::POOL: pool},
             "Endpoints": {"docker": {"Host": context.endpoint, "SkipTLSVerify": false}},
         });
-        create(&self.folder("meta", &context.name))?;
         // `docker` cannot list any context if one description is incomplete.
-        let path = self.description(&context.name);
-        let partial = path.with_extension("partial");
-        std::fs::write(&partial, description.to_string())?;
-        std::fs::rename(partial, path)
+        private_file::write(&self.description(&context.name), description.to_string())
     }
 
     /// Removes a context, if it exists.

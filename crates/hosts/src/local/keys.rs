@@ -1,6 +1,5 @@
 //! Stores the SSH client key of a pool's local hosts on this machine.
 
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -47,18 +46,11 @@ pub async fn write_client_key(file: &Path, pair: &KeyPair) -> Result<ClientKey, 
         path: file.to_owned(),
         source,
     };
-    let folder = file.parent().unwrap_or(Path::new("."));
-    hoist_base::private_file::create_folder(folder).map_err(failed)?;
-    // Temporary files have mode 0600.
-    let mut private = tempfile::NamedTempFile::new_in(folder).map_err(failed)?;
-    private.write_all(pair.private.as_bytes()).map_err(failed)?;
-    private.as_file().sync_all().map_err(failed)?;
-    match private.persist_noclobber(file) {
-        Ok(_) => {}
-        Err(error) if error.error.kind() == std::io::ErrorKind::AlreadyExists => {
-            return read_client_key(file).await?.ok_or_else(|| failed(error.error));
+    match hoist_base::private_file::create(file, &pair.private) {
+        Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {
+            return read_client_key(file).await?.ok_or_else(|| failed(error));
         }
-        Err(error) => return Err(failed(error.error)),
+        created => created.map_err(failed)?,
     }
     hoist_base::private_file::write(&file.with_extension("pub"), format!("{}\n", pair.public)).map_err(failed)?;
     Ok(ClientKey {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::{KEPT, Revisions, Storage, unreadable, write_private};
+use super::{KEPT, Revisions, Storage, unreadable};
 use crate::error::DeployError;
 use hoist_engine::error::{cause_chain, unless_missing};
 use hoist_engine::objects::object_name;
@@ -88,7 +88,7 @@ impl Revisions {
             Storage::Folder(folder) => {
                 let folder = folder.join(FOLDER);
                 let path = folder.join(format!("{now}.json"));
-                write_private(&folder, &path, &content).map_err(|error| unreadable(path.display(), &error))?;
+                hoist_base::private_file::write(&path, &content).map_err(|error| unreadable(path.display(), &error))?;
             }
         }
         self.keep_failed(KEPT).await

@@ -75,6 +75,7 @@ impl Layout {
         let index = json!({"schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": entries});
         let mut file = self.temporary_file()?;
         file.write_all(index.to_string().as_bytes())?;
+        file.as_file().sync_all()?;
         file.persist(self.0.join(INDEX))?;
         Ok(())
     }

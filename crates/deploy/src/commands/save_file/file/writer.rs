@@ -103,10 +103,7 @@ impl BackupWriter {
         if !self.partial.is_own() {
             return Err(failed(&"another command writes the same file"));
         }
-        let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty());
-        fs::rename(&self.partial.path, &path)
-            .and_then(|()| File::open(folder.unwrap_or(Path::new(".")))?.sync_all())
-            .map_err(|error| failed(&error))
+        hoist_base::private_file::rename(&self.partial.path, &path).map_err(|error| failed(&error))
     }
 
     async fn write_part(&mut self) -> Result<(), BackupError> {
