@@ -315,7 +315,7 @@ fn hint_of(error: &DeployError) -> Option<String> {
         DeployError::NoLeader { loss, .. } => loss.hint().into(),
         DeployError::NoRecovery(error) => error.hint(),
         DeployError::PoolInUse { .. } => {
-            "remove these projects first (`hoist down`), or use `--force` to remove the hosts anyway".into()
+            "remove these projects first (`hoist down`), or use `--force` to remove the hosts with their data".into()
         }
         DeployError::ServicesLeft { .. } => {
             "use `--remove-orphans` to remove them, or `--force` to remove the hosts anyway".into()

@@ -32,8 +32,8 @@ pub struct DownArguments {
     /// volumes are kept [env: COMPOSE_REMOVE_ORPHANS]
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     remove_orphans: Option<bool>,
-    /// Also remove the hosts of the pool; servers and local hosts are deleted with the project's
-    /// data
+    /// Also remove the hosts of the pool; needs `--volumes` if servers or local hosts have data of
+    /// the project
     #[arg(long, conflicts_with = "services")]
     hosts: bool,
     /// Continue even if hosts do not answer. With `--hosts`, also if DNS records stay, or if other

@@ -72,6 +72,9 @@ pub struct HostsRmArguments {
 
 #[derive(Debug, Args)]
 pub struct HostsDownArguments {
+    /// Delete the project's data on servers and local hosts; Cinder volumes are kept
+    #[arg(short, long)]
+    volumes: bool,
     /// Remove the hosts even if projects run on them, if hosts do not answer, or if DNS records stay.
     /// The data of all projects on servers and local hosts is lost, also that of other projects
     #[arg(long)]
@@ -204,14 +207,16 @@ pub async fn down(
             hint: Some("if you mean that, run `hoist --env '' hosts down --force`".to_owned()),
         });
     }
+    let HostsDownArguments { volumes, force } = arguments;
+    let removal = manage_hosts::HostRemoval::Alone { volumes, force };
     if settings.dry_run {
         manage_hosts::needs_groups(project)?;
         let reader = &settings.read_only_operator(output);
-        let planned = manage_hosts::planned_down(project, reader, arguments.force, None).await;
+        let planned = manage_hosts::planned_down(project, reader, removal).await;
         return show(planned, output);
     }
-    let story = async |operator: &Operator| manage_hosts::down(project, operator, arguments.force).await;
-    let words = command_text::of("hosts down", &[("--force", arguments.force)], &[]);
+    let story = async |operator: &Operator| manage_hosts::down(project, operator, removal).await;
+    let words = command_text::of("hosts down", &[("--volumes", volumes), ("--force", force)], &[]);
     shown(project, &words, settings, output, None, story).await
 }
 

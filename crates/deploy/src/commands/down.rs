@@ -14,7 +14,7 @@ use super::manage_hosts::finished;
 use crate::data;
 use crate::error::DeployError;
 use crate::hosts::cloud_volumes::removal::{self, VolumeRemoval};
-use crate::hosts::remove_hosts;
+use crate::hosts::remove_hosts::{self, HostRemoval};
 use crate::lock::held::Held;
 use crate::lock::{self, Lock};
 use crate::operator::Operator;
@@ -45,6 +45,15 @@ pub struct DownOptions {
     pub hosts: bool,
     /// Continue even if other projects use the hosts, or hosts do not answer.
     pub force: bool,
+}
+
+impl DownOptions {
+    fn host_removal(&self) -> HostRemoval {
+        HostRemoval::WithProject {
+            volumes: self.what.volumes,
+            force: self.force,
+        }
+    }
 }
 
 /// Removes a project.
@@ -127,7 +136,7 @@ async fn remove(
     let (mut changes, (held, _)) = (run.so_far.changes, lock.take_if_led(&no_engines(), &[]).await?);
     if planner.removes_hosts() {
         lock.leave_to_the_cluster().await;
-        changes += remove_hosts::remove_hosts(project, operator, options.force, Some(&project.name)).await?;
+        changes += remove_hosts::remove_hosts(project, operator, options.host_removal()).await?;
     } else if run.so_far.session.is_none() {
         let unused = ports::usage(&Observation::default(), ports::Ports::new());
         changes += resources::update_ports(held, operator, &pool::providers(project, operator)?, &unused).await?;
@@ -160,7 +169,7 @@ pub fn plan<'a>(
         let outcome = run.finish().await;
         let (mut plan, changes) = planner.and_late_volumes(outcome, &run, operator).await?;
         if planner.removes_hosts() {
-            let hosts = remove_hosts::planned(project, operator, options.force, Some(&project.name)).await?;
+            let hosts = remove_hosts::planned(project, operator, options.host_removal()).await?;
             plan.steps.extend(hosts.steps);
             plan.notes.extend(hosts.notes);
         }
@@ -198,7 +207,7 @@ impl Planner for Down<'_> {
             // Check this before anything stops, so that a refused command changes nothing.
             let mut losses = Vec::new();
             if self.removes_hosts() {
-                (_, losses) = remove_hosts::losses(project, operator, options.force, Some(&project.name)).await?;
+                (_, losses) = remove_hosts::losses(project, operator, options.host_removal()).await?;
             }
             if options.what.volumes && !options.hosts && !options.force {
                 check_all_answer(pool, observed)?;

@@ -19,7 +19,7 @@ use crate::hosts::make_ready::HostOptions;
 pub use crate::hosts::on_request::{ended, interrupted};
 use crate::hosts::remove_hosts;
 #[doc(hidden)]
-pub use crate::hosts::remove_hosts::planned as planned_down;
+pub use crate::hosts::remove_hosts::{HostRemoval, planned as planned_down};
 use crate::operator::Operator;
 use crate::pipeline::planner::{Description, HostUse, Planner, Planning};
 use crate::pipeline::{self, Command, Locking, Planned};
@@ -83,11 +83,15 @@ impl Planner for HostOptions {
 /// # Errors
 ///
 /// [`DeployError::PoolInUse`], or the failures of single hosts.
-pub fn down<'a>(project: &'a Project, operator: &'a Operator, force: bool) -> BoxFuture<'a, Result<(), DeployError>> {
+pub fn down<'a>(
+    project: &'a Project,
+    operator: &'a Operator,
+    removal: HostRemoval,
+) -> BoxFuture<'a, Result<(), DeployError>> {
     Box::pin(async move {
         let started = Instant::now();
         needs_groups(project)?;
-        let removed = remove_hosts::remove_hosts(project, operator, force, None).await?;
+        let removed = remove_hosts::remove_hosts(project, operator, removal).await?;
         finished("hosts down", project, operator, removed, started);
         Ok(())
     })

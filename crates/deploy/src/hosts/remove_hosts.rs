@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 
 use super::decommission::{ProviderRemoval, decommission};
 use crate::data::remembered;
-use crate::error::{DeployError, HostFailure, HostFailureCause};
+use crate::error::{DeployError, HostFailure, HostFailureCause, LocatedError};
 use crate::event::HostProgress;
 use crate::lock::held::Held;
 use crate::lock::{self, Acquisition, Lock};
@@ -23,8 +23,10 @@ use hoist_bootstrap::known_cluster;
 use hoist_bootstrap::pki::HostLogin;
 use hoist_compose::Project;
 use hoist_engine::error::{Logged, cause_chain};
+use hoist_engine::observation::ObservedVolume;
 use hoist_engine::{Engines, labels};
 use hoist_hosts::{Host, HostError, ProviderKind};
+use hoist_plan::hazard::{Acceptance, Hazard};
 use hoist_plan::operations::hosts;
 use hoist_plan::resources::host_data::HostData;
 use hoist_plan::resources::volumes;
@@ -32,22 +34,44 @@ use hoist_plan::{Note, Plan, Step, dns_records};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
+/// The command that removes the hosts, with the options that accept a loss.
+#[derive(Debug, Clone, Copy)]
+pub enum HostRemoval {
+    /// `down --hosts`, which removes the project's services first.
+    WithProject { volumes: bool, force: bool },
+    /// `hosts down`.
+    Alone { volumes: bool, force: bool },
+}
+
+impl HostRemoval {
+    /// Returns whether the hosts go even if other projects use them, or nobody can tell.
+    fn is_forced(self) -> bool {
+        let (HostRemoval::WithProject { force, .. } | HostRemoval::Alone { force, .. }) = self;
+        force
+    }
+
+    /// Returns the command that would delete the project's own data. `None` if this one may.
+    fn needed_for_own_data(self) -> Option<&'static str> {
+        match self {
+            // The `--force` of `hosts down` stands for the data of all projects, that of `down` for the others.
+            HostRemoval::WithProject { volumes: true, .. }
+            | HostRemoval::Alone { volumes: true, .. }
+            | HostRemoval::Alone { force: true, .. } => None,
+            HostRemoval::WithProject { force: true, .. } => Some("down --hosts --volumes --force"),
+            HostRemoval::WithProject { .. } => Some("down --hosts --volumes"),
+            HostRemoval::Alone { .. } => Some("hosts down --volumes"),
+        }
+    }
+}
+
 /// Removes all hosts of the project's groups and their shared resources. Returns the number of
 /// hosts and resources.
 ///
-/// With `force`, removes them even if other projects use them or nobody can tell. `but_for` is a
-/// project to ignore in this check, because it is removed too.
-///
 /// # Errors
 ///
-/// Other projects have services or data on the hosts, nobody can tell, or single hosts fail.
-pub async fn remove_hosts(
-    project: &Project,
-    operator: &Operator,
-    force: bool,
-    but_for: Option<&str>,
-) -> Result<usize, DeployError> {
-    let work = async |lock: &Lock, operator: &Operator| remove(lock, project, operator, force, but_for).await;
+/// Projects have services or data on the hosts, nobody can tell, or single hosts fail.
+pub async fn remove_hosts(project: &Project, operator: &Operator, removal: HostRemoval) -> Result<usize, DeployError> {
+    let work = async |lock: &Lock, operator: &Operator| remove(lock, project, operator, removal).await;
     lock::while_holding_pool(operator, work).await
 }
 
@@ -55,9 +79,9 @@ async fn remove(
     lock: &Lock,
     project: &Project,
     operator: &Operator,
-    force: bool,
-    but_for: Option<&str>,
+    removal: HostRemoval,
 ) -> Result<usize, DeployError> {
+    let force = removal.is_forced();
     let mut survey = survey_unchecked(project, operator).await?;
     // Without access, which only `--force` allows, this machine cannot sign a lock.
     let (has_access, tunnels) = (survey.access.is_ok(), survey.tunnels.clone());
@@ -86,7 +110,7 @@ async fn remove(
         }
         Err(error) => return Err(error),
     };
-    let losses = Box::pin(check(project, operator, &survey, force, but_for)).await?;
+    let losses = Box::pin(check(project, operator, &survey, removal)).await?;
     let (own, others) = own_and_others(project, &survey);
     for message in losses {
         operator.events.warn(message);
@@ -191,22 +215,16 @@ fn own_and_others(project: &Project, survey: &PoolSurvey) -> (Vec<Host>, Vec<Hos
 pub(crate) async fn losses(
     project: &Project,
     operator: &Operator,
-    force: bool,
-    but_for: Option<&str>,
+    removal: HostRemoval,
 ) -> Result<(PoolSurvey, Vec<Note>), DeployError> {
     let survey = survey_unchecked(project, operator).await?;
-    let losses = Box::pin(check(project, operator, &survey, force, but_for)).await?;
+    let losses = Box::pin(check(project, operator, &survey, removal)).await?;
     Ok((survey, losses.into_iter().map(Note::of).collect()))
 }
 
 /// Plans `remove_hosts`. The notes say which data is lost.
-pub async fn planned(
-    project: &Project,
-    operator: &Operator,
-    force: bool,
-    but_for: Option<&str>,
-) -> Result<Plan, DeployError> {
-    let (survey, notes) = losses(project, operator, force, but_for).await?;
+pub async fn planned(project: &Project, operator: &Operator, removal: HostRemoval) -> Result<Plan, DeployError> {
+    let (survey, notes) = losses(project, operator, removal).await?;
     let (own, others) = own_and_others(project, &survey);
     let mut steps = hosts::removals(&own);
     if others.is_empty() {
@@ -233,23 +251,26 @@ pub async fn planned(
 ///
 /// Without `force`: [`DeployError::PoolInUse`]; [`DeployError::Unchecked`] if a host or the cloud
 /// does not tell what it has; [`DeployError::HostsHoldData`] for data that is not the project's
-/// own.
+/// own. A hazard for each host that would be deleted with the project's own data, unless an option
+/// names that loss.
 async fn check(
     project: &Project,
     operator: &Operator,
     survey: &PoolSurvey,
-    force: bool,
-    but_for: Option<&str>,
+    removal: HostRemoval,
 ) -> Result<Vec<String>, DeployError> {
+    let force = removal.is_forced();
     let mut unlisted = BTreeMap::new();
     if !force {
         survey.check_access(operator)?;
+        let but_for = matches!(removal, HostRemoval::WithProject { .. }).then_some(project.name.as_str());
         unlisted = check_unused(project, &survey.engines, but_for).await?;
     }
     let (mut unchecked, mut foreign, mut warnings) = (Vec::new(), Vec::new(), Vec::new());
     for provider in survey.providers.all() {
         unchecked.extend(provider.unlisted().await.map_err(DeployError::Provider)?);
     }
+    let mut hazards = Vec::new();
     let checked: Vec<String> = json_file::read(&checked_file(project, operator)).unwrap_or_default();
     let mut hosts: Vec<&Host> = survey.existing.iter().collect();
     hosts.retain(|host| project.hosts.contains_key(&host.group));
@@ -260,25 +281,23 @@ async fn check(
             (found, _) => found,
         };
         match found {
-            Some(Ok(mut found)) => {
+            Some(Ok(found)) => {
                 let loss = HostData::of(&found).blocker(host.provider);
                 warnings.extend(loss.map(|loss| format!("host `{}`: {loss}", host.name)));
-                found.retain(|volume| {
-                    let is_in_file = project
-                        .volumes
-                        .keys()
-                        .any(|key| volumes::is_instance(project, key, volume));
-                    let is_own = volume
-                        .labels
-                        .get(labels::PROJECT)
-                        .map_or(is_in_file, |name| *name == project.name);
-                    !is_own && host.provider != ProviderKind::Ssh
-                });
-                foreign.extend(
-                    HostData::of(&found)
-                        .blocker(host.provider)
-                        .map(|loss| (host.name.clone(), loss)),
-                );
+                // The machine continues to exist, with its data.
+                if host.provider == ProviderKind::Ssh {
+                    continue;
+                }
+                let (of_project, of_others): (Vec<_>, Vec<_>) =
+                    found.into_iter().partition(|volume| is_of_project(volume, project));
+                if let Some(loss) = HostData::of(&of_others).blocker(host.provider) {
+                    foreign.push((host.name.clone(), loss));
+                }
+                if let Some(loss) = HostData::of(&of_project).blocker(host.provider)
+                    && let Some(command) = removal.needed_for_own_data()
+                {
+                    hazards.push(data_hazard(project, host, &loss, command).into());
+                }
             }
             Some(Err(reason)) if !checked.contains(&host.id) => unchecked.push((host.name.clone(), reason)),
             _ => {}
@@ -294,7 +313,38 @@ async fn check(
     if !foreign.is_empty() && !force {
         return Err(DeployError::HostsHoldData { hosts: foreign });
     }
+    if !hazards.is_empty() {
+        return Err(LocatedError::all(project, hazards));
+    }
     Ok(warnings)
+}
+
+fn is_of_project(volume: &ObservedVolume, project: &Project) -> bool {
+    match volume.labels.get(labels::PROJECT) {
+        Some(name) => *name == project.name,
+        None => project
+            .volumes
+            .keys()
+            .any(|key| volumes::is_instance(project, key, volume)),
+    }
+}
+
+fn data_hazard(project: &Project, host: &Host, loss: &str, command: &str) -> Hazard {
+    let mut purpose = "to delete the data".to_owned();
+    if command.starts_with("down") && project.volumes.values().any(|volume| volume.cinder.is_some()) {
+        purpose =
+            "to keep only the Cinder volumes, run `hoist down` and `hoist hosts down --volumes`; to delete all data"
+                .to_owned();
+    }
+    Hazard {
+        path: format!("x-hosts.{}", host.group),
+        harm: format!("host `{}`: {loss}", host.name),
+        remedy: "`hoist down` keeps the hosts, and `hoist save` copies their data into a file".to_owned(),
+        acceptance: Some(Acceptance::Option {
+            purpose,
+            command: format!("hoist {command}"),
+        }),
+    }
 }
 
 fn checked_file(project: &Project, operator: &Operator) -> PathBuf {

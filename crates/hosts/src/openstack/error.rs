@@ -151,7 +151,7 @@ impl CloudError {
                 in its settings"
                 .into(),
             CloudError::Fixed { .. } => "restore the previous value; to move the project, deploy it with another \
-                `x-pool.name`, or delete the hosts and their data first with `hoist down --hosts`"
+                `x-pool.name`, or delete the hosts and their data first with `hoist down --hosts --volumes`"
                 .into(),
             CloudError::Quota { .. } => MORE_QUOTA.into(),
             CloudError::NoAnswer { .. } | CloudError::Interrupted { .. } => {

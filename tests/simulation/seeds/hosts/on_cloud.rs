@@ -20,6 +20,7 @@ use super::connections::run_as;
 use super::data::EMPTY_POOL;
 use super::machine::Machines;
 use super::run::remove_locks;
+use super::scenarios::FORCED;
 use super::scenarios::{BARE, Start, run_command};
 use crate::deploy::load_as;
 use crate::seeds::aged_pool::in_virtual_time;
@@ -75,7 +76,7 @@ impl Command {
             Command::Label(host) => NodeRequest::Label(host, &label()).planned(project, operator).await,
             Command::Remove(host) => manage_hosts::planned_removal(project, operator, &[host.to_owned()], false).await,
             Command::Down => down::plan(project, operator, &with_volumes()).await,
-            Command::HostsDown => manage_hosts::planned_down(project, operator, true, None).await,
+            Command::HostsDown => manage_hosts::planned_down(project, operator, FORCED).await,
         }
     }
 
@@ -88,7 +89,7 @@ impl Command {
             Command::Label(host) => manage_hosts::label(project, operator, host, &label()).await,
             Command::Remove(host) => manage_hosts::remove(project, operator, &[host.to_owned()], false).await,
             Command::Down => down::down(Arc::clone(project), operator, with_volumes()).await,
-            Command::HostsDown => manage_hosts::down(project, operator, true).await,
+            Command::HostsDown => manage_hosts::down(project, operator, FORCED).await,
         }
     }
 }

@@ -25,6 +25,11 @@ use crate::seeds::commands::{Ending, operator};
 use crate::seeds::files::AGENT;
 use crate::seeds::observed::{self, Summary};
 
+pub const FORCED: manage_hosts::HostRemoval = manage_hosts::HostRemoval::Alone {
+    volumes: false,
+    force: true,
+};
+
 /// A command that runs longer than this, in virtual time, counts as one that never ends.
 const LONGEST: Duration = Duration::from_secs(1800);
 /// A setting that engines cannot reload.
@@ -224,7 +229,7 @@ impl HostCommand {
             plan = match self {
                 HostCommand::Up => plan_up::plan(project, operator, &(&UpOptions::default()).into(), |_| ()).await?,
                 HostCommand::HostsUp => manage_hosts::planned_up(project, operator, &HostOptions::default()).await?,
-                HostCommand::HostsDown => manage_hosts::planned_down(project, operator, true, None).await?,
+                HostCommand::HostsDown => manage_hosts::planned_down(project, operator, FORCED).await?,
                 HostCommand::Reboot => {
                     let due = patch_hosts::planned(project, operator, &[], &reboot()).await?;
                     let step = |host| Step::new(Action::BootstrapHost { host }, "patched");
@@ -246,7 +251,7 @@ impl HostCommand {
         match self {
             HostCommand::Up => up::up(Arc::clone(project), operator, &UpOptions::default()).await,
             HostCommand::HostsUp => manage_hosts::up(project, operator, HostOptions::default()).await,
-            HostCommand::HostsDown => manage_hosts::down(project, operator, true).await,
+            HostCommand::HostsDown => manage_hosts::down(project, operator, FORCED).await,
             HostCommand::Reboot => patch_hosts::patch(project, operator, &[], &reboot()).await,
         }
     }

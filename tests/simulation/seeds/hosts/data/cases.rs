@@ -231,7 +231,15 @@ fn silent_host_is_not_taken_for_empty() {
             session.power_off(host).await;
         }
         let removal = session.command("hosts down", async |operator| {
-            manage_hosts::down(&project, operator, false).await
+            manage_hosts::down(
+                &project,
+                operator,
+                manage_hosts::HostRemoval::Alone {
+                    volumes: false,
+                    force: false,
+                },
+            )
+            .await
         });
         fails(removal.await, unchecked);
         session.power_off("lab-1").await;

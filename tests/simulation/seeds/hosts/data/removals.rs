@@ -193,7 +193,15 @@ fn host_that_lists_no_containers_is_not_removed() {
         let (project, pool) = (session.project(), session.machines.pool.clone());
         pool.with(|state| state.answer_instead("lab-3", "GET /containers/*", 1, Err(refusal)));
         let removal = session.command("down", async |operator| {
-            manage_hosts::down(&project, operator, false).await
+            manage_hosts::down(
+                &project,
+                operator,
+                manage_hosts::HostRemoval::Alone {
+                    volumes: false,
+                    force: false,
+                },
+            )
+            .await
         });
         let ending = removal.await;
         assert!(
