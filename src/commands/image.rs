@@ -190,8 +190,8 @@ async fn prune(arguments: ImagePruneArguments, settings: &Settings, output: &Out
     let selection = arguments.filter.select_in_pool("prune", settings, output)?;
     let of_file = selection.project.pool.prune.unwrap_or_else(|| {
         output.warning(
-            "without `x-pool.prune`, Hoist does not record which images it brings to the hosts",
-            Some("add `prune: {}` to `x-pool`; remove earlier images with `hoist image rm`"),
+            "with `x-pool.prune: false`, Hoist does not record which images it brings to the hosts",
+            Some("remove that line; remove earlier images with `hoist image rm`"),
         );
         ImagePruning::default()
     });

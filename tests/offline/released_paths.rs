@@ -91,7 +91,7 @@ const _: () = {
     { use hoist::deploy::state::revisions::{Revisions, check_files, load}; }
     { use hoist::deploy::step_context::{StepContext, engine_of}; }
     { use hoist::deploy::steps::execute::{execute}; }
-    { use hoist::deploy::steps::images::pruning::{Pruned, prune}; }
+    { use hoist::deploy::steps::images::pruning::Pruned; }
     { use hoist::deploy::steps::mirror::copied_files::{CopiedFiles, read}; }
     { use hoist::deploy::steps::mirror::saved_copy::{CopyState, open, pack, record, state, unpack}; }
     { use hoist::deploy::wait::address_probe::{REFUSED, status}; }

@@ -240,7 +240,7 @@ pub fn pool(project: &Node, project_name: &str, base: &Base<'_>, findings: &mut 
         ingress: ingress::settings(node, base, findings),
         host_updates: host_updates(node, findings),
         secrets_in_memory: text(node, "container_secrets").as_deref() == Some("memory"),
-        prune: node.get("prune").map(|node| image_pruning(node, findings)),
+        prune: image_pruning(node.get("prune").unwrap_or(&empty), findings),
     }
 }
 
@@ -259,7 +259,10 @@ pub fn apply_bastion(project: &mut crate::Project, tree: &Node, findings: &mut F
     project.pool.docker.api = DockerApi::Ssh;
 }
 
-fn image_pruning(settings: &Node, findings: &mut Findings) -> ImagePruning {
+fn image_pruning(settings: &Node, findings: &mut Findings) -> Option<ImagePruning> {
+    if matches!(settings.value, Value::Bool(false)) {
+        return None;
+    }
     let mut rule = ImagePruning::default();
     if let Some(node) = settings.get("keep")
         && let Value::Integer(number) = node.value
@@ -280,7 +283,7 @@ fn image_pruning(settings: &Node, findings: &mut Findings) -> ImagePruning {
             ),
         }
     }
-    rule
+    Some(rule)
 }
 
 fn firewall(pool: &Node, findings: &mut Findings) -> Firewall {

@@ -2,6 +2,7 @@
 
 pub(crate) mod container_watch;
 pub(crate) mod definitions;
+mod log_defaults;
 mod named_locks;
 pub(crate) mod task_history;
 pub(crate) mod task_watch;
@@ -22,6 +23,7 @@ use super::state::revisions::Revisions;
 use crate::polling::{Wait, interruptible};
 use crate::step_context::container_watch::ContainerWatch;
 use crate::step_context::definitions::Definitions;
+use crate::step_context::log_defaults::LogDefaults;
 use hoist_compose::{Project, Service};
 use hoist_engine::observation::ObservedTask;
 use hoist_engine::transfer::{BlockedRecord, TransferOptions};
@@ -59,6 +61,7 @@ pub struct StepContext {
     /// Cancelled when the step with this context no longer counts towards `parallel`.
     pub(super) working: CancellationToken,
     pub(super) definitions: Arc<Definitions>,
+    pub(super) log_defaults: Arc<LogDefaults>,
     /// Descriptions of the `pre_stop` hooks that have failed.
     pub(super) failed_hooks: Arc<Mutex<Vec<String>>>,
 }
@@ -78,6 +81,7 @@ impl StepContext {
         StepContext {
             containers: ContainerWatch::new(&project.name),
             working: CancellationToken::new(),
+            log_defaults: Arc::new(LogDefaults::new(&project.name, &engines, operator.events.clone())),
             project,
             engines,
             builder,

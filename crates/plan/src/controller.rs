@@ -159,7 +159,7 @@ pub fn service(claims: &[Claim], duties: &Duties, nodes: &[ObservedNode]) -> Opt
     spec.labels
         .get_or_insert_default()
         .insert(labels::CONFIG_HASH.to_owned(), hash);
-    crate::engine_types::rotate_logs(&mut spec);
+    crate::swarm::release::log_limit::set(&mut spec);
     Some(ServicePlan {
         exact_image: image.map(ImageName::parse),
         // A drained manager must not keep services from being deployed.

@@ -213,13 +213,3 @@ pub(super) fn some_if_any<T>(items: Vec<T>) -> Option<Vec<T>> {
 pub(super) fn some_if_any_map(map: &IndexMap<String, String>) -> Option<HashMap<String, String>> {
     (!map.is_empty()).then(|| map.clone().into_iter().collect())
 }
-
-/// Lets the logs of one of Hoist's own services rotate. Callers take the digest before, so that no
-/// running service restarts only for this.
-pub(super) fn rotate_logs(spec: &mut models::ServiceSpec) {
-    let options = hoist_engine::LOG_ROTATION.map(|(name, value)| (name.to_owned(), value.to_owned()));
-    spec.task_template.get_or_insert_default().log_driver = Some(models::TaskSpecLogDriver {
-        name: Some("json-file".to_owned()),
-        options: Some(options.into()),
-    });
-}

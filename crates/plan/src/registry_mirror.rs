@@ -122,7 +122,7 @@ fn service(
     let mut all = own_labels();
     all.insert(labels::CONFIG_HASH.to_owned(), digest::of(&stored_spec::json(&spec)));
     spec.labels = Some(all);
-    crate::engine_types::rotate_logs(&mut spec);
+    crate::swarm::release::log_limit::set(&mut spec);
     ServicePlan::new(name, image, spec, replicas.map(u64::from))
 }
 

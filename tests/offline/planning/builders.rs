@@ -84,12 +84,14 @@ fn image_is_foreign_only_if_a_host_cannot_run_the_usual_build() {
 }
 
 #[test]
-fn pruning_is_off_unless_the_pool_has_the_key() {
+fn pruning_is_on_unless_the_pool_turns_it_off() {
     let rule = |pool: &str| {
         let rule = project(&format!("{HOSTS}x-pool: {pool}\nservices: {{}}")).pool.prune;
         rule.map(|rule| (rule.keep, rule.older_than.as_secs() / 3600))
     };
-    assert_eq!(rule("{}"), None);
+    assert_eq!(rule("{}"), Some((3, 7 * 24)));
+    assert_eq!(rule("{prune: false}"), None);
+    assert_eq!(rule("{prune: true}"), Some((3, 7 * 24)));
     assert_eq!(rule("{prune: {}}"), Some((3, 7 * 24)));
     assert_eq!(rule("{prune: {keep: 0, older_than: 2d}}"), Some((0, 48)));
 }

@@ -81,7 +81,7 @@ pub struct Pool {
     pub docker: DockerSettings,
     /// How Hoist updates hosts whose engine has to restart.
     pub host_updates: HostUpdates,
-    /// Which old images Hoist removes after a deployment. `None`: it removes none.
+    /// Which old images Hoist removes after a deployment. `None`: `prune: false`.
     pub prune: Option<ImagePruning>,
     /// Whether hosts keep the secrets of containers only in memory, so that a reboot loses them.
     pub secrets_in_memory: bool,

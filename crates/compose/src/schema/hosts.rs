@@ -45,7 +45,7 @@ const POOL: Object = closed(&[
     key("registry_mirror", Either(&[BOOLEAN.at_once(), In(&REGISTRY_MIRROR)])),
     key("docker", In(&DOCKER)),
     key("host_updates", In(&HOST_UPDATES)),
-    key("prune", In(&PRUNE)),
+    key("prune", Either(&[BOOLEAN.at_once(), In(&PRUNE)])),
     key("container_secrets", choice(&["disk", "memory"])),
     key("address", Either(&[TEXT, BOOLEAN, In(&ADDRESS)])),
     key("ingress", In(&POOL_INGRESS)),

@@ -255,7 +255,15 @@ pub fn prune<'a>(
             "image prune",
             dry_run,
             async |engines, failures, operator| {
-                let mut pruned = pruning::prune(&selection.project, operator, engines, rule, dry_run).await?;
+                let mut pruned = pruning::prune(
+                    &selection.project,
+                    operator,
+                    engines,
+                    rule,
+                    pruning::Scope::Pool,
+                    dry_run,
+                )
+                .await?;
                 pruned.failures.extend(failures);
                 Ok(pruned)
             },

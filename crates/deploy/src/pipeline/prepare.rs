@@ -8,7 +8,7 @@ use crate::error::DeployError;
 use crate::pool::{self, Pool};
 use crate::session::Session;
 use crate::session::promoted::{self, Promoted};
-use crate::state::brought_images::ImagesBefore;
+use crate::state::brought_images::{self, ImagesBefore};
 use hoist_engine::{Engine, ImageName};
 use hoist_plan::Intent;
 
@@ -115,6 +115,10 @@ impl Run<'_> {
         let mut session = Session::new(&self.project, &self.operator, pool, survey.builder, survey.contents)?;
         session.providers = survey.pool.as_ref().map(|pool| Arc::clone(&pool.providers));
         (session.survey, session.is_dry_run) = (survey.pool, self.is_dry_run());
+        let is_early = |intent| brought_images::may_arrive_early(&self.project, intent);
+        if self.description.promotion.is_some() || self.description.intent.is_some_and(is_early) {
+            self.list_images(&session).await;
+        }
         if let Some(promotion) = self.description.promotion {
             let context = session.step_context();
             let copying = Box::pin(promotion.bring(&context, self.held));
@@ -124,6 +128,13 @@ impl Run<'_> {
             session = Box::pin(self.build_and_pull(session, intent)).await?;
         }
         Ok(Arc::clone(self.so_far.session.insert(Arc::new(session))))
+    }
+
+    /// Remembers the images of the hosts, once, before a deployment brings any.
+    pub(super) async fn list_images(&mut self, session: &Session) {
+        if self.description.intent.is_some() && !self.is_dry_run() && self.so_far.images_before.is_none() {
+            self.so_far.images_before = Some(ImagesBefore::list(&self.project, &session.pool.engines).await);
+        }
     }
 
     async fn build_and_pull(&mut self, session: Session, intent: &Intent) -> Result<Session, DeployError> {
@@ -137,8 +148,6 @@ impl Run<'_> {
         if self.is_dry_run() {
             return Ok(session.with_images(builders.with(self.so_far.deployed_builds.take()), intent));
         }
-        let before = ImagesBefore::list(project, engines).await;
-        self.so_far.images_before.get_or_insert(before);
         if self.so_far.builds_late {
             let built = self.build_here(here, intent, &builders).await?;
             self.so_far.built.extend(built);

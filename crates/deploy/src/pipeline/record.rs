@@ -37,7 +37,7 @@ impl Run<'_> {
         }
         if let Some(before) = run.images_before.as_ref().filter(|_| run.changes > 0) {
             before.mark_new(project, operator, &session.pool.engines).await;
-            pruning::after_deployment(project, operator, &session.pool.engines).await;
+            pruning::after_deployment(project, operator, &before.answering(&session.pool.engines)).await;
         }
         if let Some(error) = run.failed_records.take() {
             return Err(DeployError::Provider(error));

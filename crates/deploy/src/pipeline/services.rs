@@ -32,6 +32,9 @@ impl<'a> Run<'a> {
             execute::announce(plan, &context);
             return Ok(observed.clone());
         };
+        if !plan.is_empty() || change.work.is_some() {
+            self.list_images(session).await;
+        }
         Box::pin(backups::before(plan, &context, observed)).await?;
         (self.so_far.has_begun, self.so_far.context) = (true, Some(context.clone()));
         let closing = (plan.steps).partition_point(|step| !matches!(step.action, Action::ClosePorts { .. }));

@@ -1,4 +1,4 @@
-//! Records which images a command has brought to the hosts, if the pool has `x-pool.prune`.
+//! Records which images a command has brought to the hosts, unless `x-pool.prune` is `false`.
 //!
 //! The record is a further name of the image on its host (`own_names::mark`). It therefore needs no
 //! storage, disappears with the image, and tells when the image arrived.
@@ -10,9 +10,11 @@ use futures_util::future::join_all;
 
 use crate::operator::Operator;
 use hoist_compose::Project;
+use hoist_compose::model::PullPolicy;
 use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::image_list::ListedImage;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, labels};
+use hoist_plan::Intent;
 use hoist_plan::resources::{images, own_names};
 
 /// Time limit for the images of a host.
@@ -21,8 +23,17 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 /// The images of each host that answered before a command.
 pub(crate) struct ImagesBefore(BTreeMap<String, Vec<ListedImage>>);
 
+/// Returns whether images can reach the hosts before there is a plan: by a build, a pull policy or from Glance.
+pub(crate) fn may_arrive_early(project: &Project, intent: &Intent) -> bool {
+    project.services.values().any(|service| {
+        let policy = intent.images().policy_of(service);
+        let pulls = matches!(policy, PullPolicy::Always | PullPolicy::Refresh(_));
+        pulls || service.build.is_some() || service.glance_image().is_some()
+    })
+}
+
 impl ImagesBefore {
-    /// Lists the images of the hosts. Makes no call without `x-pool.prune`.
+    /// Lists the images of the hosts. Makes no call if `x-pool.prune` is `false`.
     pub(crate) async fn list(project: &Project, engines: &Engines) -> Self {
         let is_on = project.pool.prune.is_some() && engines.manager.is_some();
         let lists = engines.hosts.iter().filter(|_| is_on).map(async |(host, engine)| {
@@ -32,6 +43,13 @@ impl ImagesBefore {
             ))
         });
         ImagesBefore(join_all(lists).await.into_iter().flatten().collect())
+    }
+
+    /// Returns the engines whose hosts have answered.
+    pub(crate) fn answering(&self, engines: &Engines) -> Engines {
+        let mut engines = engines.clone();
+        engines.hosts.retain(|host, _| self.0.contains_key(host));
+        engines
     }
 
     /// Marks the images of the project that have arrived since. A failure is only a warning,

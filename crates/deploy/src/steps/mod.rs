@@ -15,6 +15,7 @@ pub(crate) mod hooks;
 pub(crate) mod host_paths;
 pub mod images;
 pub(crate) mod ingress;
+mod log_limits;
 pub(crate) mod networks;
 pub(crate) mod object_ids;
 mod pre_start;

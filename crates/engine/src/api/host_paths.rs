@@ -202,6 +202,28 @@ impl Engine {
         written.and(self.remove_helper(&name).await)
     }
 
+    /// Returns the log settings that the engine gives to a container without any. No call reports them, so a helper
+    /// shows them. Concurrent calls must differ in `project`.
+    ///
+    /// # Errors
+    ///
+    /// The engine does not respond, or refuses a call.
+    pub async fn default_log_config(&self, project: &str) -> Result<models::HostConfigLogConfig, EngineError> {
+        let name = name_of(&format!("log settings for {project}"));
+        let found = async { self.log_config(&self.create_helper(&name, Vec::new()).await?).await }.await;
+        self.remove_helper(&name).await.and(found)
+    }
+
+    /// Returns the log settings of a container, which include the defaults of its engine.
+    ///
+    /// # Errors
+    ///
+    /// The engine does not respond, or has no such container.
+    pub async fn log_config(&self, container: &str) -> Result<models::HostConfigLogConfig, EngineError> {
+        let host_config = self.inspect_container(container).await?.host_config;
+        Ok(host_config.and_then(|config| config.log_config).unwrap_or_default())
+    }
+
     /// Creates a container with bind mounts, and returns its id. It is never started.
     pub(crate) async fn create_helper(&self, name: &str, binds: Vec<String>) -> Result<String, EngineError> {
         let image = format!("{EMPTY}:{name}");

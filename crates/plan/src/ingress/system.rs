@@ -372,7 +372,7 @@ impl SystemService<'_> {
         let mut all = system_labels();
         all.insert(labels::CONFIG_HASH.to_owned(), digest::of(&stored_spec::json(&spec)));
         spec.labels = Some(all);
-        crate::engine_types::rotate_logs(&mut spec);
+        crate::swarm::release::log_limit::set(&mut spec);
         spec.update_config = Some(self.update_config(nodes));
         ServicePlan::new(&self.name, "haproxy", spec, None)
     }

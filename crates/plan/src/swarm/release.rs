@@ -1,9 +1,10 @@
-//! Decides which defaults shorten the release of a service with routes.
+//! Decides which defaults new replicas get, and which shorten the release of a service with routes.
 //!
-//! They depend on the image and on the load of the hosts, so `deploy` completes them. They are no part of
+//! They depend on the image and on the hosts, so `deploy` completes them. They are no part of
 //! the digest of a definition, and never a reason to replace a replica.
 
 pub mod capacity;
+pub mod log_limit;
 pub mod quick_checks;
 
 use super::trial;
@@ -19,6 +20,8 @@ pub struct Release {
     pub replaces: bool,
     /// New replicas get [`quick_checks`].
     pub quick_checks: bool,
+    /// New replicas get a [`log_limit`] if their hosts have none.
+    pub limits_log: bool,
     /// Once the trial replica has passed, the replicas are replaced together, up to their [`capacity`].
     pub together: bool,
     /// The number of services that share the spare capacity. 0 unless new replicas start first.

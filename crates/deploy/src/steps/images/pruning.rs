@@ -78,64 +78,108 @@ pub struct Pruned {
     pub failures: Vec<EngineError>,
 }
 
-/// Removes the old images of the pool's projects from the hosts of `engines`.
+/// The projects whose images are pruned.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    Pool,
+    /// Other projects may have other rules.
+    Project,
+}
+
+/// Removes old images from the hosts of `engines`.
 ///
 /// # Errors
 ///
 /// The needed images are unknown: the cluster does not answer, a revision is unreadable, or a
 /// command changes another project.
-pub async fn prune(
+pub(crate) async fn prune(
     project: &Project,
     operator: &Operator,
     engines: &Engines,
     rule: ImagePruning,
+    scope: Scope,
     dry_run: bool,
 ) -> Result<Pruned, DeployError> {
-    if let Some(manager) = &engines.manager {
-        // Its plan may rely on an image that no service and no revision names yet.
-        let locks = manager.configs(&[labels::LOCK]).await?.into_iter();
-        let mut locked = locks.filter_map(|mut lock| lock.labels.remove(labels::LOCK));
-        if let Some(other) = locked.find(|name| *name != project.name && name != labels::LOCK_OF_POOL && !dry_run) {
-            return Err(DeployError::OtherProjectLocked { project: other });
+    let mut all = Pruned::default();
+    let lists = engines.hosts.values().map(async |engine| {
+        let brought = brought_to(engine, rule).await;
+        (engine, brought)
+    });
+    let mut hosts = Vec::new();
+    for (engine, brought) in operator.unless_interrupted("old images", join_all(lists)).await? {
+        match brought {
+            Ok(brought) => hosts.push((engine, brought)),
+            Err(error) => all.failures.push(error),
         }
     }
+    let is_in_scope = |image: &ListedImage| {
+        scope == Scope::Pool
+            || image
+                .tags
+                .iter()
+                .any(|tag| own_names::is_of_project(tag, &project.name))
+    };
+    // Most deployments end here, without reading any revision.
+    hosts.retain(|(_, brought)| {
+        old_images::select(brought, &BTreeSet::new(), rule)
+            .into_iter()
+            .any(is_in_scope)
+    });
+    if hosts.is_empty() {
+        return Ok(all);
+    }
+    if !dry_run {
+        check_no_other_command(project, engines).await?;
+    }
     let needed = NeededImages::read(project, operator, engines).await?;
-    let on_host = async |engine: &Engine| {
+    let on_hosts = hosts.iter().map(async |(engine, brought)| {
         let mut pruned = Pruned::default();
-        let outcome = prune_host(engine, &needed, rule, dry_run, &mut pruned.removed).await;
+        let removing = async {
+            for image in old_images::select(brought, &needed.ids_on(engine).await?, rule) {
+                if is_in_scope(image) && (dry_run || remove(engine, image).await?) {
+                    pruned.removed.push((engine.name.clone(), image.clone()));
+                }
+            }
+            Ok::<_, EngineError>(())
+        };
+        let outcome = removing.await;
         pruned.failures.extend(outcome.err());
         pruned
-    };
-    let on_hosts = join_all(engines.hosts.values().map(on_host));
-    let mut all = Pruned::default();
-    for pruned in operator.unless_interrupted("old images", on_hosts).await? {
+    });
+    for pruned in operator.unless_interrupted("old images", join_all(on_hosts)).await? {
         all.removed.extend(pruned.removed);
         all.failures.extend(pruned.failures);
     }
     Ok(all)
 }
 
-async fn prune_host(
-    engine: &Engine,
-    needed: &NeededImages,
-    rule: ImagePruning,
-    dry_run: bool,
-    removed: &mut Vec<(String, ListedImage)>,
-) -> Result<(), EngineError> {
-    let (all, needed) = tokio::try_join!(engine.all_images(), needed.ids_on(engine))?;
-    let with_age = async |image: ListedImage| {
+/// The plan of another project may rely on an image that no service and no revision names yet.
+async fn check_no_other_command(project: &Project, engines: &Engines) -> Result<(), DeployError> {
+    let Some(manager) = &engines.manager else { return Ok(()) };
+    let locks = manager.configs(&[labels::LOCK]).await?.into_iter();
+    let mut locked = locks.filter_map(|mut lock| lock.labels.remove(labels::LOCK));
+    match locked.find(|name| *name != project.name && name != labels::LOCK_OF_POOL) {
+        Some(other) => Err(DeployError::OtherProjectLocked { project: other }),
+        None => Ok(()),
+    }
+}
+
+/// Returns the images that Hoist has brought to a host, each with the time since it arrived. Returns none if the rule
+/// keeps them all whatever their age.
+async fn brought_to(engine: &Engine, rule: ImagePruning) -> Result<Vec<(ListedImage, Duration)>, EngineError> {
+    let listed = engine.all_images().await?.into_iter();
+    let brought = listed.filter(old_images::is_brought);
+    let brought: Vec<_> = brought.map(|image| (image, Duration::MAX)).collect();
+    if old_images::select(&brought, &BTreeSet::new(), rule).is_empty() {
+        return Ok(Vec::new());
+    }
+    let with_ages = brought.into_iter().map(async |(image, _)| {
         let tagged = engine.image_tagged_at(&image.id).await?;
         let tagged: Option<Timestamp> = tagged.and_then(|time| time.parse().ok());
         let age = tagged.and_then(|time| Duration::try_from(Timestamp::now().duration_since(time)).ok());
         Ok::<_, EngineError>((image, age.unwrap_or_default()))
-    };
-    let brought = try_join_all(all.into_iter().filter(old_images::is_brought).map(with_age)).await?;
-    for image in old_images::select(&brought, &needed, rule) {
-        if dry_run || remove(engine, image).await? {
-            removed.push((engine.name.clone(), image.clone()));
-        }
-    }
-    Ok(())
+    });
+    try_join_all(with_ages).await
 }
 
 /// Removes an image with all its names. Returns `false` if a container uses it by now.
@@ -161,7 +205,7 @@ pub(crate) async fn after_deployment(project: &Project, operator: &Operator, eng
     let Some(rule) = project.pool.prune.filter(|_| engines.manager.is_some()) else {
         return;
     };
-    let reasons = match Box::pin(prune(project, operator, engines, rule, false)).await {
+    let reasons = match Box::pin(prune(project, operator, engines, rule, Scope::Project, false)).await {
         Ok(pruned) => {
             for (host, image) in &pruned.removed {
                 operator
@@ -170,6 +214,8 @@ pub(crate) async fn after_deployment(project: &Project, operator: &Operator, eng
             }
             pruned.failures.iter().map(|error| cause_chain(error)).collect()
         }
+        // That is usual on a shared pool, and the next deployment removes them.
+        Err(DeployError::OtherProjectLocked { .. }) => Vec::new(),
         Err(error) => vec![cause_chain(&error)],
     };
     for reason in reasons {

@@ -7,7 +7,7 @@ use crate::operations::rebalance;
 use crate::plan_builder::{PlanBuilder, StepId, readiness};
 use crate::preflight::engine_versions;
 use crate::resources::{anonymous_volumes, host_paths, images};
-use crate::swarm::release::{Release, quick_checks};
+use crate::swarm::release::{Release, log_limit, quick_checks};
 use crate::swarm::replicas::{self, Replicas};
 use crate::swarm::{pin, runtime, stopped, update_order};
 use crate::swarm::{service_spec, spec_parts};
@@ -120,6 +120,9 @@ impl<'a> PlacedService<'a> {
         if builder.why_stopped(&self.service.name).is_none() {
             count_replacements(&mut spec, self.running, force);
         }
+        if let Some(running) = self.running {
+            log_limit::keep(&mut spec, &running.spec);
+        }
         let previous = (self.running).filter(|running| replicas::can_roll_back(&running.spec, &spec));
         ServicePlan {
             service: self.service.name.clone(),
@@ -202,6 +205,7 @@ impl<'a> PlacedService<'a> {
             if self.running.is_none() || planned.force || comparison::replaces_replicas(&reason.differences) {
                 crate::swarm::service_spec::drop_image_check(builder.project(), self.service, &mut planned.spec);
                 planned.release.replaces = true;
+                planned.release.limits_log = self.service.logging.is_none() && log_limit::may_set(&planned.spec);
                 planned.release.quick_checks = quick_checks::are_wanted(self.service)
                     && engine_versions::know_start_interval(builder, self.service);
             } else if let Some(running) = self.running {

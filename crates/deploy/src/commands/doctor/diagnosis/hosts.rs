@@ -210,8 +210,9 @@ fn memory(host: &str, health: &HostHealth) -> Option<Finding> {
 }
 
 fn unlimited_logs(host: &ExaminedHost) -> Option<Finding> {
-    let cause = "logs of containers do not rotate, and can fill its disk; set `x-pool.docker.daemon` to \
-                 `{log-opts: {max-size: 20m, max-file: \"5\"}}`, which restarts the engines in turns";
+    let cause = "its engine does not rotate logs, so only replicas that Hoist has given a limit have one; for all \
+                 containers, set `x-pool.docker.daemon` to `{log-opts: {max-size: 20m, max-file: \"5\"}}`, which \
+                 restarts the engines in turns";
     let finding = || Finding::new(Severity::Note, Check::Logs, &host.name, cause.to_owned(), "hoist up");
     host.health.as_ref().ok()?.keeps_all_logs.then(finding)
 }
