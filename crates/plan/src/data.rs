@@ -3,6 +3,7 @@
 //! [`location`] finds the hosts that have such data, `ties` the services that must stay with it,
 //! and [`Pins`] chooses their hosts.
 
+pub mod disposable;
 pub mod location;
 mod lost;
 pub(crate) mod notes;
