@@ -99,7 +99,7 @@ pub fn on_pool(pool: &Pool) {
     fs::remove_dir_all(project.path("site/old")).unwrap();
     fs::remove_dir_all(project.path("data/sub")).unwrap();
     project.hoist(&["up"]);
-    in_both("grep 2 /site/index; test ! -e /site/old; test $(ls /data/sub) = rows");
+    in_both("grep 2 /site/index; test ! -e /site/old; cat /data/sub/rows /data/sub/seed");
     assert_eq!(replicas(&project, host), before);
 
     project.write("data/seed", "2");

@@ -1,22 +1,26 @@
 //! Keeps the hosts' copies of the files that services mount from the project folder.
 //!
 //! Copies change in place, so running containers see the changes. Hoist replaces and deletes only
-//! files that are still as it has written them.
+//! files that are still as it has written them. Where containers could write, it deletes only code.
 
+mod checkout;
 pub mod copied_files;
 mod manifest;
 pub mod saved_copy;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+use futures_util::TryStreamExt;
 use futures_util::future::{join_all, try_join_all};
 
-use self::manifest::{Manifest, PRIVATE};
+use self::checkout::Checkout;
+use self::manifest::{Changes, Manifest, PRIVATE};
 use crate::error::StepError;
 use crate::state::contents::Contents;
-use crate::state::contents::bind_sources::{BindSource, FileEntry, base_folder};
+use crate::state::contents::bind_sources::{BindSource, base_folder};
 use crate::step_context::StepContext;
 use crate::steps::container_files::empty;
 use hoist_engine::local_files::{FileKind, FileState, below};
@@ -27,8 +31,6 @@ use hoist_plan::shell::word;
 
 /// `down` deletes the copies of sources with up to this many `..`.
 const PARENT_LEVELS: usize = 8;
-
-type Changes = BTreeMap<PathBuf, Option<FileEntry>>;
 
 fn answering<'a>(engines: &'a Engines, observed: &Observation) -> Vec<&'a Engine> {
     let answers = |engine: &&Engine| observed.unreachable.iter().all(|(host, _)| *host != engine.name);
@@ -89,10 +91,11 @@ pub(crate) async fn update(context: &StepContext, name: &Path, hosts: &[String])
     let Some(source) = context.contents.sources.get(name) else {
         return Ok(());
     };
+    let checkout = &Checkout::of(context, name, source);
     // A host that could not be prepared is reported elsewhere.
     let updates: Vec<_> = hosts
         .iter()
-        .filter_map(|host| Some(update_host(context, context.engine(host).ok()?, name, source)))
+        .filter_map(|host| Some(update_host(context, context.engine(host).ok()?, name, source, checkout)))
         .collect();
     join_all(updates).await.into_iter().collect()
 }
@@ -102,6 +105,7 @@ async fn update_host(
     engine: &Engine,
     name: &Path,
     source: &BindSource,
+    checkout: &Checkout,
 ) -> Result<(), StepError> {
     let (root, inner) = place(&context.project.name, name);
     let folder = engine.open_folder(&root, true).await?;
@@ -112,6 +116,7 @@ async fn update_host(
         parent: &split(name).0,
         name: &inner,
         source,
+        checkout,
     };
     let updated = update.run().await;
     let closed = folder.close().await;
@@ -128,6 +133,7 @@ struct MirrorUpdate<'a> {
     parent: &'a Path,
     name: &'a Path,
     source: &'a BindSource,
+    checkout: &'a Checkout,
 }
 
 impl MirrorUpdate<'_> {
@@ -137,12 +143,14 @@ impl MirrorUpdate<'_> {
             manifest.writable.insert(self.name.to_owned());
         }
         self.link_existing_data(&mut manifest).await?;
+        let mut left = Vec::new();
         if !manifest.is_behind_link(self.name) {
             if self.folder.state(&below(TREE, self.name)).await?.is_none() {
                 // Someone has deleted the copy to get a new one.
                 manifest.entries.retain(|name, _| !name.starts_with(self.name));
             }
-            let changes = manifest.changes(self.parent, self.name, self.source);
+            left = manifest.update_origins(self.parent, self.name, self.source, self.checkout);
+            let changes = manifest.changes(self.parent, self.name, self.source, self.checkout);
             if !changes.is_empty() {
                 self.apply(&mut manifest, changes).await?;
             }
@@ -154,7 +162,58 @@ impl MirrorUpdate<'_> {
         manifest
             .versions
             .insert(self.name.to_owned(), Some(manifest::version(self.source)));
-        Ok(manifest.write(self.folder).await?)
+        manifest.write(self.folder).await?;
+        if let Some(first) = left.first() {
+            self.context.events.note(format!(
+                "{} keeps {}: this checkout lacks it, but it may be data; it is in `{}`",
+                self.engine.name,
+                self.with_others(first, left.len()),
+                self.on_host(self.name)
+            ));
+        }
+        Ok(())
+    }
+
+    /// Names the first of several files.
+    fn with_others(&self, first: &Path, count: usize) -> String {
+        let first = shown(&below(self.parent, first));
+        match count {
+            1 => format!("`{first}`"),
+            _ => format!("`{first}` (and {} more)", count - 1),
+        }
+    }
+
+    /// Copies files that are about to be overwritten into a new folder of the host.
+    async fn set_aside(&self, names: &[&Path]) -> Result<(), StepError> {
+        let Some(first) = names.first() else { return Ok(()) };
+        let root = place(&self.context.project.name, self.parent).0;
+        let time = jiff::Timestamp::now().strftime("%Y-%m-%dT%H-%M-%SZ");
+        let path = format!("{root}/{PRIVATE}/replaced/{time}");
+        // An engine reads or writes the files of a container for one call at a time, so this needs a second helper.
+        let aside = self.engine.open_folder(&path, true).await?;
+        let copying = async {
+            for name in names {
+                self.context.check_interrupt()?;
+                let copy = below(TREE, name);
+                if self.folder.state(&copy).await?.is_some() {
+                    // The engine creates the parent folders of a file.
+                    aside.write(&[empty(name.display().to_string(), 0o600)]).await?;
+                    let archive = self.folder.pack(&copy).map_err(io::Error::other);
+                    aside.unpack(name.parent().unwrap_or(Path::new("")), archive).await?;
+                }
+            }
+            Ok::<_, StepError>(())
+        };
+        let copied = copying.await;
+        let closed = aside.close().await;
+        copied?;
+        closed?;
+        self.context.events.note(format!(
+            "{} may be data of another checkout, so {} keeps its former content in `{path}`",
+            self.with_others(first, names.len()),
+            self.engine.name
+        ));
+        Ok(())
     }
 
     /// Keeps using existing data that the host has at the same absolute path as this machine.
@@ -199,6 +258,7 @@ impl MirrorUpdate<'_> {
 
     async fn apply(&self, manifest: &mut Manifest, changes: Changes) -> Result<(), StepError> {
         let kept_folders = self.check(manifest, &changes).await?;
+        Box::pin(self.set_aside(&manifest.replaced_data(&changes, self.checkout))).await?;
         for (source, version) in &mut manifest.versions {
             version.take_if(|_| changes.keys().any(|name| name.starts_with(source)));
         }

@@ -20,6 +20,35 @@ pub struct FileEntry {
     pub state: FileState,
     /// The digest of a file, or the target of a link.
     pub content: String,
+    /// Known only for the copy on a host.
+    #[serde(default, skip_serializing_if = "Origin::is_unknown")]
+    pub origin: Origin,
+}
+
+/// Why a host has a copied file. It decides whether the file is code, which Hoist may delete in a writable mount.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Origin {
+    /// Git tracked it.
+    Git,
+    /// No container could write to it, then or since.
+    ReadOnly,
+    /// The checkout with this digest of its machine and folder had it, but not in Git.
+    Checkout(String),
+    /// It is no code, and a later checkout lacked it. The host may have the only copy.
+    Left,
+    #[default]
+    Unknown,
+}
+
+impl Origin {
+    fn is_unknown(&self) -> bool {
+        *self == Origin::Unknown
+    }
+
+    pub fn is_code(&self) -> bool {
+        matches!(self, Origin::Git | Origin::ReadOnly)
+    }
 }
 
 impl FileEntry {
@@ -125,7 +154,8 @@ fn source(project_folder: &Path, source: &Path) -> io::Result<BindSource> {
             return Err(unreadable(&file, "its name is not UTF-8"));
         }
         let content = content(&file, state.kind).map_err(|error| unreadable(&file, error))?;
-        entries.insert(inner, FileEntry { state, content });
+        let origin = Origin::Unknown;
+        entries.insert(inner, FileEntry { state, content, origin });
     }
     let [(_, ignore)] = lists;
     Ok(BindSource {

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use serde_json::Value;
 
 use super::manifest::{Manifest, PRIVATE};
+use crate::state::contents::bind_sources::Origin;
 use hoist_engine::local_files::FileState;
 use hoist_engine::{Engine, EngineError};
 use hoist_plan::resources::project_files;
@@ -19,9 +20,13 @@ pub struct CopiedFiles {
 }
 
 impl CopiedFiles {
-    /// Returns the files by their names below the path.
+    /// Returns the files by their names below the path, except those of which the host may have the only copy.
     pub fn states(&self) -> BTreeMap<PathBuf, FileState> {
-        let entries = self.part.entries.iter();
+        let entries = self
+            .part
+            .entries
+            .iter()
+            .filter(|(_, entry)| entry.origin != Origin::Left);
         let below = entries.filter_map(|(name, entry)| Some((name.strip_prefix(&self.name).ok()?.into(), entry.state)));
         below.collect()
     }

@@ -5,17 +5,21 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::state::contents::bind_sources::{BindSource, FileEntry};
+use super::checkout::Checkout;
+use crate::state::contents::bind_sources::{BindSource, FileEntry, Origin};
 use crate::steps::container_files::empty;
 use hoist_engine::containers::UploadedFile;
 use hoist_engine::local_files::FileKind;
 use hoist_engine::{EngineError, HostFolder};
+use hoist_plan::data::disposable::is_disposable;
 use hoist_plan::digest;
 
 /// The folder with the copies and their manifest.
 pub(super) const PRIVATE: &str = "files";
 const FILE: &str = "files/manifest.json";
 const MARKERS: &str = "files/versions";
+
+pub(super) type Changes = BTreeMap<PathBuf, Option<FileEntry>>;
 
 /// All paths are relative to the project folder, or to the parent of it that the manifest is for.
 #[derive(Default, Serialize, Deserialize)]
@@ -105,28 +109,101 @@ impl Manifest {
         name.ancestors().any(|name| self.linked.contains(name) || is_link(name))
     }
 
+    /// Returns whether a copied file is no code, and containers could write to it.
+    fn is_data(&self, path: &Path) -> bool {
+        let begun = self.pending.get(path).and_then(Option::as_ref);
+        let mut versions = self.entries.get(path).into_iter().chain(begun);
+        self.may_hold_data(path) && versions.any(|entry| !entry.origin.is_code())
+    }
+
+    /// Returns the paths of a source that are for Hoist to change. `parent` leads from the project folder to the
+    /// folder of this manifest.
+    fn paths_of(&self, parent: &Path, name: &Path, source: &BindSource) -> BTreeSet<PathBuf> {
+        let known = self.entries.keys().chain(self.pending.keys());
+        let known = known.filter(|path| path.starts_with(name) && !source.entries.contains_key(*path));
+        known
+            .filter(|path| !source.ignore.excludes(&parent.join(path).to_string_lossy()))
+            .chain(source.entries.keys())
+            .filter(|path| !path.ancestors().any(|above| self.linked.contains(above)))
+            .cloned()
+            .collect()
+    }
+
+    /// Records what a checkout tells about the files that were copied before. Returns the files that are
+    /// [left](Origin::Left) from now on.
+    pub fn update_origins(
+        &mut self,
+        parent: &Path,
+        name: &Path,
+        source: &BindSource,
+        checkout: &Checkout,
+    ) -> Vec<PathBuf> {
+        let mut left = Vec::new();
+        for path in self.paths_of(parent, name, source) {
+            let may_hold_data = self.may_hold_data(&path);
+            let Some(entry) = self.entries.get_mut(&path) else {
+                continue;
+            };
+            if entry.origin == Origin::ReadOnly && checkout.is_writable(&path) {
+                entry.origin = Origin::Unknown;
+            }
+            match source.entries.get(&path) {
+                Some(new) if new.version() == entry.version() && checkout.tracked.contains(&path) => {
+                    entry.origin = Origin::Git;
+                }
+                None if may_hold_data && matches!(entry.origin, Origin::Checkout(_) | Origin::Unknown) => {
+                    entry.origin = Origin::Left;
+                    if entry.state.kind != FileKind::Folder {
+                        left.push(path);
+                    }
+                }
+                _ => {}
+            }
+        }
+        left
+    }
+
     /// Returns the new version of each path that must change; `None` means that it is deleted.
-    /// `parent` leads from the project folder to the folder of this manifest.
-    pub fn changes(&self, parent: &Path, name: &Path, source: &BindSource) -> BTreeMap<PathBuf, Option<FileEntry>> {
+    pub fn changes(&self, parent: &Path, name: &Path, source: &BindSource, checkout: &Checkout) -> Changes {
+        let mut changes = Changes::new();
         // A checkout without `./data` must not affect the data on the hosts.
         if source.entries.is_empty() {
-            return BTreeMap::new();
+            return changes;
         }
-        let all = self
-            .entries
-            .keys()
-            .chain(self.pending.keys())
-            .chain(source.entries.keys());
-        all.filter(|path| path.starts_with(name) && !path.ancestors().any(|above| self.linked.contains(above)))
-            .filter(|path| {
-                source.entries.contains_key(*path) || !source.ignore.excludes(&parent.join(path).to_string_lossy())
+        for path in self.paths_of(parent, name, source) {
+            let (old, new) = (self.entries.get(&path), source.entries.get(&path));
+            let differs =
+                self.pending.contains_key(&path) || old.map(FileEntry::version) != new.map(FileEntry::version);
+            if differs && (new.is_some() || !self.is_data(&path)) {
+                let origin = checkout.origin_of(&path);
+                changes.insert(path, new.map(|new| FileEntry { origin, ..new.clone() }));
+            }
+        }
+        changes
+    }
+
+    /// Returns the files that get another content, although they may be data that this checkout never had.
+    pub fn replaced_data<'a>(&self, changes: &'a Changes, checkout: &Checkout) -> Vec<&'a Path> {
+        let of_this_checkout = Origin::Checkout(checkout.id.clone());
+        let is_replaced = |path: &Path, new: &FileEntry| {
+            let is_cache = path
+                .parent()
+                .is_some_and(|folder| is_disposable(&folder.to_string_lossy()));
+            self.entries.get(path).is_some_and(|old| {
+                let has_content = old.state.kind == FileKind::File && old.state.size > 0;
+                let is_lost = old.content != new.content && old.origin != of_this_checkout;
+                has_content && is_lost && !is_cache && self.is_data(path)
             })
-            .filter(|path| {
-                self.pending.contains_key(*path)
-                    || self.entries.get(*path).map(FileEntry::version)
-                        != source.entries.get(*path).map(FileEntry::version)
-            })
-            .map(|path| (path.clone(), source.entries.get(path).cloned()))
+        };
+        let written = changes
+            .iter()
+            .filter_map(|(path, new)| Some((path.as_path(), new.as_ref()?)));
+        written
+            .filter(|(path, new)| is_replaced(path, new))
+            .map(|(path, _)| path)
             .collect()
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -10,7 +10,7 @@ use futures_util::stream::BoxStream;
 use serde_json::Value;
 
 use super::manifest::{self, Manifest};
-use crate::state::contents::bind_sources::{BindSource, FileEntry};
+use crate::state::contents::bind_sources::{BindSource, FileEntry, Origin};
 use crate::steps::container_files::empty;
 use hoist_engine::local_files::below;
 use hoist_engine::{Engine, EngineError, HostFolder};
@@ -92,7 +92,9 @@ pub async fn record(folder: &HostFolder, name: &Path, source: &BindSource) -> Re
     manifest.restoring.remove(name);
     manifest.entries.retain(|path, _| !path.starts_with(name));
     manifest.entries.extend(source.entries.clone());
-    if source.writable {
+    // A source that is read-only by now may have data from before.
+    let may_be_data = |entry: &FileEntry| matches!(entry.origin, Origin::Checkout(_) | Origin::Left);
+    if source.writable || source.entries.values().any(may_be_data) {
         manifest.writable.insert(name.to_owned());
     }
     (manifest.versions).insert(name.to_owned(), Some(manifest::version(source)));
