@@ -15,12 +15,13 @@ use crate::ui::backup as shown;
 use crate::ui::output::Output;
 use hoist_deploy::commands::save::{self, SaveOptions};
 use hoist_deploy::commands::save_file::file::Recipients;
+use hoist_plan::shell::word;
 
 /// Save all projects of the pool, with their data, in one encrypted file.
 ///
 /// The file has the revisions, configs, secrets, certificates, local volumes, writable bind mounts,
-/// mounted project files and images. Containers are paused while their data is read. The output
-/// lists what is not saved, such as NFS volumes.
+/// mounted project files and images. Containers are paused while their data is read. It fails
+/// if data on a host cannot be saved, and lists what else the file lacks, such as NFS volumes.
 #[derive(Debug, Args)]
 #[command(group(ArgGroup::new("key").required(true)), after_help = "\
 Examples:
@@ -43,10 +44,33 @@ pub struct SaveArguments {
     /// Leave out the data of hosts that are down
     #[arg(long)]
     skip_unreachable: bool,
+    /// Leave out a volume, a path of the hosts, or the anonymous volumes `PROJECT/SERVICE:PATH`;
+    /// can be repeated
+    #[arg(long, value_name = "DATA")]
+    without: Vec<String>,
     #[command(flatten)]
     format: FormatOption,
     #[command(flatten)]
     lock: LockArguments,
+}
+
+impl SaveArguments {
+    /// Returns the command without `--without`.
+    fn command(&self) -> String {
+        let mut command = format!("hoist save {}", word(&self.backup.to_string_lossy()));
+        for recipient in &self.recipient {
+            command += &format!(" --recipient {}", word(recipient));
+        }
+        if let Some(path) = &self.passphrase_file {
+            command += &format!(" --passphrase-file {}", word(&path.to_string_lossy()));
+        }
+        for (option, is_set) in [(" --live", self.live), (" --skip-unreachable", self.skip_unreachable)] {
+            if is_set {
+                command += option;
+            }
+        }
+        command
+    }
 }
 
 /// Finds the pool by a project's name or Compose file, and saves it.
@@ -62,6 +86,8 @@ pub async fn save(arguments: SaveArguments, settings: &Settings, output: &Output
     let options = SaveOptions {
         live: arguments.live,
         skip_unreachable: arguments.skip_unreachable,
+        without: arguments.without.clone(),
+        command: arguments.command(),
     };
     if settings.dry_run {
         let pool = hoist_deploy::pool::reached(&project, &settings.read_only_operator(output)).await?;

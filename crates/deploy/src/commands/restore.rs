@@ -137,6 +137,9 @@ impl Restoring<'_> {
         let (mut existing, mut open) = (Vec::new(), Vec::new());
         let places = self.places(&projects, &mut existing).await?;
         let mut volumes = self.missing_volumes(&places).await?;
+        for (volume, engine) in &volumes {
+            existing.extend(self.occupied_folder(volume, engine).await?);
+        }
         for mut restored in projects {
             if self.is_restored(&restored, &mut existing).await? {
                 self.note(format!(

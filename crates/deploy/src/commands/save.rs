@@ -3,11 +3,13 @@
 //! It holds the locks of all projects, so that the file describes one state. It first undoes what a
 //! killed run has left: paused containers, and the service that reads secrets.
 
+mod anonymous_volumes;
 mod images;
+mod omissions;
 mod projects;
 mod volumes;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
@@ -17,9 +19,12 @@ use futures_util::future::{BoxFuture, join_all};
 use futures_util::stream::BoxStream;
 use tokio::sync::mpsc;
 
+use self::anonymous_volumes::NamedAs;
+use self::omissions::Omission;
 use super::save_file::file::{BackupWriter, Recipients};
 use super::save_file::inventory::{FORMAT, Inventory, SavedAcmeSecret, SavedArchive};
 use crate::commands::manage_hosts::{needs_groups, no_hosts};
+use crate::data::paths;
 use crate::error::BackupError;
 use crate::error::DeployError;
 use crate::event::{ResourceKind, ResourceProgress};
@@ -29,7 +34,7 @@ use crate::pool::{self, Pool};
 use crate::state::audit;
 use crate::state::contents::in_cluster;
 use hoist_compose::Project;
-use hoist_engine::observation::ObservedNode;
+use hoist_engine::observation::{ObservedNode, PathContent};
 use hoist_engine::{Engine, EngineError, Engines, Observation, acme, labels, volume_copy};
 use hoist_plan::data;
 
@@ -39,20 +44,24 @@ const TELL_EACH: u64 = 8 << 20;
 const ANSWER_LIMIT: Duration = Duration::from_secs(10);
 
 /// Options of `save`.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct SaveOptions {
     /// Do not pause the containers that use a volume while it is read.
     pub live: bool,
     /// Leave out the data of hosts that do not answer.
     pub skip_unreachable: bool,
+    /// The data to leave out: names of volumes, paths of hosts, or `PROJECT/SERVICE:PATH`.
+    pub without: Vec<String>,
+    /// The command with all other options, for hints.
+    pub command: String,
 }
 
 /// Saves the pool of `member`, and returns what the file contains.
 ///
 /// # Errors
 ///
-/// A project is locked, a host does not answer, or the file cannot be written. An existing file then
-/// stays as it was.
+/// A project is locked, a host does not answer, data cannot be saved, or the file cannot be written.
+/// An existing file then stays as it was.
 pub fn save<'a>(
     member: &'a Project,
     operator: &'a Operator,
@@ -82,7 +91,11 @@ pub fn save<'a>(
                     skips_hosts: !missing.is_empty(),
                     nodes: &pool.nodes,
                     writer,
-                    inventory: empty_inventory(member, operator, options),
+                    inventory: empty_inventory(member, operator, &options),
+                    options: &options,
+                    anonymous: BTreeMap::new(),
+                    omissions: BTreeMap::new(),
+                    left_out: BTreeSet::new(),
                 };
                 for host in missing {
                     saving.leave_out(format!("volumes, files and images on {host}: the host does not answer"));
@@ -123,7 +136,7 @@ async fn project_names(engines: &Engines) -> Result<BTreeSet<String>, EngineErro
     Ok(names)
 }
 
-fn empty_inventory(member: &Project, operator: &Operator, options: SaveOptions) -> Inventory {
+fn empty_inventory(member: &Project, operator: &Operator, options: &SaveOptions) -> Inventory {
     Inventory {
         format: FORMAT,
         // It is no secret, and the simulation can seed this generator.
@@ -148,6 +161,13 @@ struct Saving<'a> {
     nodes: &'a [ObservedNode],
     writer: BackupWriter,
     inventory: Inventory,
+    options: &'a SaveOptions,
+    /// The anonymous volumes to save, by their names on the engines.
+    anonymous: BTreeMap<String, NamedAs>,
+    /// By their values for `--without`.
+    omissions: BTreeMap<String, Omission>,
+    /// The values of `--without` that name something.
+    left_out: BTreeSet<String>,
 }
 
 impl Saving<'_> {
@@ -158,20 +178,44 @@ impl Saving<'_> {
         for name in names {
             loaded.extend(Box::pin(self.save_project(name)).await?);
         }
+        Box::pin(self.find_unused_paths(&loaded)).await?;
+        let chosen = Box::pin(self.choose_data(&loaded)).await?;
+        self.check_omissions()?;
+        Box::pin(self.save_certificates()).await?;
+        Box::pin(self.save_data(chosen)).await?;
+        Box::pin(self.save_images()).await
+    }
+
+    /// Finds the data of former bind mounts, for which a restore would have no place.
+    async fn find_unused_paths(&mut self, loaded: &[(Project, Observation)]) -> Result<(), DeployError> {
+        let engines = self.engines;
         for record in self.manager.data_records(None).await? {
             let is_saved = |(project, observed): &(Project, Observation)| {
                 project.name == record.project && observed.paths.contains_key(&record.name)
             };
-            if data::is_path(&record.name) && !record.holders.is_empty() && !loaded.iter().any(is_saved) {
-                self.leave_out(format!(
-                    "the data in {}: no deployed service writes to it",
-                    data::shown(&record.name)
-                ));
+            if !data::is_path(&record.name) || loaded.iter().any(is_saved) {
+                continue;
+            }
+            for engine in record.holders.keys().filter_map(|host| engines.hosts.get(host)) {
+                if paths::content(engine, &record.name).await? == PathContent::Written {
+                    self.cannot_save(Omission {
+                        project: record.project.clone(),
+                        path: "services".to_owned(),
+                        name: record.name.clone(),
+                        what_and_why: format!(
+                            "the data in {} on {}: no deployed service writes to it",
+                            data::shown(&record.name),
+                            engine.name
+                        ),
+                        remedy: format!(
+                            "deploy a service of project `{}` that mounts it without `:ro`",
+                            record.project
+                        ),
+                    });
+                }
             }
         }
-        Box::pin(self.save_certificates()).await?;
-        Box::pin(self.save_volumes(&loaded)).await?;
-        Box::pin(self.save_images()).await
+        Ok(())
     }
 
     /// Saves the account and the newest certificates, also those of projects that are down.

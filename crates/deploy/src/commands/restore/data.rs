@@ -21,7 +21,9 @@ use crate::event::{ResourceKind, ResourceProgress};
 use crate::state::contents::bind_sources::BindSource;
 use crate::steps::bind_copies::saved_copy;
 use hoist_engine::error::{Logged, unless_missing};
+use hoist_engine::observation::PathContent;
 use hoist_engine::{Engine, labels, models};
+use hoist_plan::data::bound_folder;
 use hoist_plan::resources::project_files;
 
 /// A source of bind mounts, and the hosts that lack it.
@@ -47,6 +49,21 @@ impl Restoring<'_> {
         format!("hoist-restoring-{}-{}", self.inventory.id, volume.archive.stream)
     }
 
+    /// Returns the folder that a volume binds, if it has files that no interrupted run has written.
+    pub(super) async fn occupied_folder(
+        &self,
+        volume: &SavedVolume,
+        engine: &Engine,
+    ) -> Result<Option<String>, DeployError> {
+        let Some(folder) = bound_folder(&volume.options) else {
+            return Ok(None);
+        };
+        let begun_on = self.manager.config_content(&self.marker(volume)).await?;
+        let has_begun = begun_on.as_deref() == Some(engine.name.as_bytes());
+        let is_occupied = !has_begun && paths::content(engine, &folder).await? == PathContent::Written;
+        Ok(is_occupied.then(|| format!("`{folder}` on {}", engine.name)))
+    }
+
     pub(super) async fn write_volume(
         &self,
         volume: &SavedVolume,
@@ -56,7 +73,19 @@ impl Restoring<'_> {
         let (name, marker) = (volume.name.as_str(), self.marker(volume));
         self.report(ResourceKind::Volume, name, ResourceProgress::Creating);
         let own = [(labels::RESTORING_VOLUME.to_owned(), name.to_owned())].into();
-        match self.manager.create_config(&marker, &own, b"incomplete").await {
+        // The marker names the host, since a folder that a volume binds outlasts it.
+        let folder = bound_folder(&volume.options);
+        let host = engine.name.as_bytes();
+        if folder.is_some()
+            && self
+                .manager
+                .config_content(&marker)
+                .await?
+                .is_some_and(|other| other != host)
+        {
+            self.manager.remove_config(&marker).await?;
+        }
+        match self.manager.create_config(&marker, &own, host).await {
             Err(error) if !error.is_conflict() => return Err(error.into()),
             _ => {}
         }
@@ -71,8 +100,12 @@ impl Restoring<'_> {
             name: Some(name.to_owned()),
             driver: Some("local".to_owned()),
             labels: Some(all.into_iter().collect()),
+            driver_opts: (!volume.options.is_empty()).then(|| volume.options.clone().into_iter().collect()),
             ..Default::default()
         };
+        if let Some(folder) = &folder {
+            engine.make_folder(folder).await?;
+        }
         engine.create_volume(request).await?;
         let what = format!("volume `{name}`");
         let writing = async {

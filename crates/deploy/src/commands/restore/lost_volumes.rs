@@ -243,6 +243,16 @@ impl LostVolumes<'_> {
             key: digest_key::of_pool(project, &session.operator)?,
             words: self.words,
         };
+        for (volume, host) in &planned.copies {
+            if restoring
+                .occupied_folder(volume, context.engine(host)?)
+                .await?
+                .is_some()
+            {
+                let (volume, host) = (volume.name.clone(), host.clone());
+                return Err(BackupError::NotLost { volume, host }.into());
+            }
+        }
         restoring.begin(planned, observed).await?;
         match &self.origin {
             Origin::File { path, identities } => {

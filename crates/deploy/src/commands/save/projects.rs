@@ -59,11 +59,12 @@ impl Saving<'_> {
         }
         // The last revision lacks the services of the project's other Compose files.
         let applied = revision::applied_with(&of_last, services, digests, &kept, &|_| false);
-        let current = Revision {
+        let mut current = Revision {
             applied: applied.map_err(|reason| not_read(&format!("project `{name}`"), &reason))?,
             ..last.clone()
         };
         let project = load(&current)?;
+        self.name_anonymous_volumes(&project, &observed, &mut current.applied.project)?;
         let (mut external_configs, mut external_secrets) = (BTreeSet::new(), BTreeSet::new());
         // A revision that no longer loads cannot be rolled back to, but it stays in the history.
         for former in kept.iter().filter_map(|former| load(former).ok()) {
@@ -220,15 +221,6 @@ impl Saving<'_> {
                         of(&service.name)
                     ));
                 }
-            }
-        }
-        for found in observed.replicas.iter().chain(observed.replica_containers()) {
-            for volume in found.volumes.iter().filter(|volume| volume.is_anonymous()) {
-                self.leave_out(format!(
-                    "`{}` of {}: it is an anonymous volume",
-                    volume.target,
-                    of(found.service())
-                ));
             }
         }
         for network in project.networks.values().filter(|network| network.external) {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use super::omissions::Omission;
 use super::{Saving, not_read};
 use crate::commands::save_file::inventory::{SavedArchive, SavedSource, SavedVolume};
 use crate::data::paths;
@@ -16,6 +17,7 @@ use crate::event::{ContainerProgress, ResourceKind};
 use crate::state::paused_for_save;
 use crate::steps::bind_copies::copied_files;
 use hoist_compose::Project;
+use hoist_compose::model::Volume;
 use hoist_engine::error::cause_chain;
 use hoist_engine::host_path::last_part;
 use hoist_engine::observation::{ObservedContainer, ObservedVolume};
@@ -35,7 +37,7 @@ const UNPAUSING: RetryPolicy = RetryPolicy {
 const OTHER_HOST: &str = "its services use the volume of another host";
 
 /// Data on one host.
-enum SavedData {
+pub(super) enum SavedData {
     Volume(ObservedVolume),
     Path {
         project: String,
@@ -53,6 +55,14 @@ impl SavedData {
         }
     }
 
+    /// Returns its path on the host, unless the engine keeps it.
+    fn folder(&self) -> Option<String> {
+        match self {
+            SavedData::Volume(volume) => data::bound_folder(&volume.options),
+            SavedData::Path { source, .. } => Some(source.name.clone()),
+        }
+    }
+
     fn is_used_by(&self, container: &ObservedContainer) -> bool {
         match self {
             SavedData::Volume(volume) => container.volumes.iter().any(|own| own.name == volume.name),
@@ -61,32 +71,84 @@ impl SavedData {
     }
 }
 
-impl Saving<'_> {
-    pub(super) async fn save_volumes(&mut self, projects: &[(Project, Observation)]) -> Result<(), DeployError> {
-        for engine in self.engines.hosts.values() {
+impl<'a> Saving<'a> {
+    /// Returns the data to save from each host. Pauses nothing.
+    pub(super) async fn choose_data(
+        &mut self,
+        projects: &[(Project, Observation)],
+    ) -> Result<Vec<(&'a Engine, Vec<SavedData>)>, DeployError> {
+        let (engines, mut chosen) = (self.engines, Vec::new());
+        for engine in engines.hosts.values() {
             let mut wanted = Vec::new();
-            for found in engine.volumes(&[]).await? {
-                match why_left_out(&found, projects) {
-                    _ if found.is_anonymous() => {}
-                    Some(reason) => self.leave_out(format!("volume `{}` on {}: {reason}", found.name, found.host)),
-                    None => wanted.push(SavedData::Volume(found)),
-                }
-            }
             for (project, observed) in projects {
-                let mut own = self.data_paths(project, observed);
-                own.retain(|(_, host)| *host == engine.name);
-                for (source, _) in own {
-                    let (project, entries) = (
-                        project.name.clone(),
-                        copied_files::read(engine, &source.name).await?.to_json(),
-                    );
-                    wanted.push(SavedData::Path {
-                        project,
-                        source,
-                        entries,
-                    });
+                for (source, host) in self.data_paths(project, observed) {
+                    if host == engine.name && !self.is_left_out(&source.name) {
+                        wanted.push(SavedData::Path {
+                            project: project.name.clone(),
+                            entries: copied_files::read(engine, &source.name).await?.to_json(),
+                            source,
+                        });
+                    }
                 }
             }
+            for found in engine.volumes(&[]).await? {
+                if self.is_wanted(engine, &found, projects, &wanted).await? {
+                    wanted.push(SavedData::Volume(found));
+                }
+            }
+            chosen.push((engine, wanted));
+        }
+        Ok(chosen)
+    }
+
+    /// `others` is what has been chosen on the same host.
+    async fn is_wanted(
+        &mut self,
+        engine: &Engine,
+        found: &ObservedVolume,
+        projects: &[(Project, Observation)],
+        others: &[SavedData],
+    ) -> Result<bool, DeployError> {
+        let is_in_file =
+            |(project, _): &(Project, Observation)| project.volumes.values().any(|volume| volume.name == found.name);
+        if found.is_anonymous() && !projects.iter().any(is_in_file) {
+            return Ok(self.anonymous.contains_key(&found.name));
+        }
+        let what = format!("volume `{}` on {}", found.name, found.host);
+        if let Some(reason) = why_left_out(found, projects) {
+            self.leave_out(format!("{what}: {reason}"));
+            return Ok(false);
+        }
+        if self.is_left_out(&found.name) {
+            return Ok(false);
+        }
+        let obstacle = match (data::bound_folder(&found.options), found.options.get("device")) {
+            (Some(folder), _) if !engine.has_path(&folder).await? => {
+                self.leave_out(format!("{what}: the host lacks its folder `{folder}`"));
+                return Ok(false);
+            }
+            (Some(folder), _) => {
+                let mut saved = others.iter().filter_map(SavedData::folder);
+                let shared = saved.find(|other| data::contains(other, &folder) || data::contains(&folder, other));
+                shared.map(|other| format!("its folder `{folder}` overlaps with `{other}`, which is saved"))
+            }
+            (None, Some(device)) => Some(format!("it mounts `{device}`, which a restore cannot create")),
+            (None, None) => None,
+        };
+        let Some(obstacle) = obstacle else { return Ok(true) };
+        let label = |name| found.labels.get(name).cloned().unwrap_or_default();
+        self.cannot_save(Omission {
+            project: label(labels::PROJECT),
+            path: format!("volumes.{}", label(labels::VOLUME)),
+            name: found.name.clone(),
+            what_and_why: format!("{what}: {obstacle}"),
+            remedy: "copy it with the tools of its host".to_owned(),
+        });
+        Ok(false)
+    }
+
+    pub(super) async fn save_data(&mut self, chosen: Vec<(&Engine, Vec<SavedData>)>) -> Result<(), DeployError> {
+        for (engine, mut wanted) in chosen {
             let containers = engine.containers(&[]).await?;
             while !wanted.is_empty() {
                 let group = take_group(&mut wanted, &containers);
@@ -179,14 +241,19 @@ impl Saving<'_> {
         let (name, host) = (data.name().to_owned(), host.to_owned());
         match data {
             SavedData::Volume(volume) => {
-                let mut own = volume.labels.clone();
-                own.retain(|label, _| !label.starts_with(labels::OWN));
-                self.inventory.volumes.push(SavedVolume {
+                let mut saved = SavedVolume {
                     name,
                     host,
-                    labels: own,
+                    labels: volume.labels.clone(),
+                    options: volume.options.clone(),
                     archive,
-                });
+                };
+                saved.labels.retain(|label, _| !label.starts_with(labels::OWN));
+                if let Some(named) = self.anonymous.get(&volume.name) {
+                    saved.name.clone_from(&named.name);
+                    saved.labels.clone_from(&named.labels);
+                }
+                self.inventory.volumes.push(saved);
             }
             SavedData::Path {
                 project,
@@ -278,8 +345,19 @@ fn why_left_out(found: &ObservedVolume, projects: &[(Project, Observation)]) -> 
     if hoist_compose::model::cinder::is_device(found.options.get("device")) {
         return Some("Cinder stores it; use `openstack volume backup create`".to_owned());
     }
-    if !found.options.is_empty() {
-        return Some("its `driver_opts` mount a share, a disk or a path of the host".to_owned());
+    let volume = Volume {
+        driver_opts: found.options.clone().into_iter().collect(),
+        ..Volume::default()
+    };
+    if !volume.is_local() {
+        return Some("it is a share of another machine".to_owned());
+    }
+    if found.options.get("type").is_some_and(|kind| kind == "tmpfs") {
+        return Some("it is only in memory".to_owned());
+    }
+    let binds = found.options.get("o").is_some_and(|flags| flags.contains("bind"));
+    if binds && data::bound_folder(&found.options).is_none() {
+        return Some("it binds a folder of the system".to_owned());
     }
     let mut reason = None;
     for (project, observed) in projects {

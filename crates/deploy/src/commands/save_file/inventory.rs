@@ -22,7 +22,7 @@ use hoist_compose::{Project, plain_yaml, print};
 use hoist_engine::observation::ObservedVolume;
 use hoist_engine::volume_copy::ArchiveDigest;
 use hoist_engine::{acme, labels};
-use hoist_plan::data::DataSource;
+use hoist_plan::data::{self, DataSource};
 use hoist_plan::operations::revision::{Applied, FailedChange, Revision};
 use hoist_plan::resources::{project_files, volumes};
 use hoist_plan::{ObjectKind, digest};
@@ -33,6 +33,8 @@ pub const FORMAT: u32 = 1;
 pub const FORMAT_WITH_PATHS: u32 = 2;
 /// The format of a backup that also has the account and the certificates of `tls: auto`.
 pub const FORMAT_WITH_CERTIFICATES: u32 = 3;
+/// The format of a backup that has volumes with `driver_opts`.
+pub const FORMAT_WITH_OPTIONS: u32 = 4;
 /// The top-level keys of a Compose file that define its hosts.
 const HOST_KEYS: [&str; 3] = ["x-hosts", "x-openstack", "x-pool"];
 
@@ -112,6 +114,9 @@ pub struct SavedVolume {
     pub name: String,
     pub host: String,
     pub labels: BTreeMap<String, String>,
+    /// Its `driver_opts`. They mount no other device than a folder of the host.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub options: BTreeMap<String, String>,
     pub archive: SavedArchive,
 }
 
@@ -149,6 +154,7 @@ impl SavedSource {
             name: project_files::on_host(project, &self.path),
             host: self.host.clone(),
             labels: [(labels::PROJECT.to_owned(), project.to_owned())].into(),
+            options: BTreeMap::new(),
             archive: self.archive.clone(),
         }
     }
@@ -210,7 +216,9 @@ impl Inventory {
             let mut paths = BTreeSet::new();
             (project.files.iter()).all(|source| is_relative(&source.path) && paths.insert(&source.path))
         };
-        if !self.acme.is_empty() {
+        if self.volumes.iter().any(|volume| !volume.options.is_empty()) {
+            FORMAT_WITH_OPTIONS
+        } else if !self.acme.is_empty() {
             FORMAT_WITH_CERTIFICATES
         } else if self.projects.iter().all(is_plain) {
             FORMAT
@@ -261,6 +269,10 @@ impl Inventory {
         for volume in &self.volumes {
             let holds = is_name(&volume.name) && places.insert((&volume.name, &volume.host));
             require(holds, "volume name", &volume.name)?;
+            if let Some(device) = volume.options.get("device") {
+                let folder = data::bound_folder(&volume.options);
+                require(folder.is_some_and(|folder| data::is_path(&folder)), "device", device)?;
+            }
             streams.push(volume.archive.stream);
         }
         for image in &self.images {

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 
 use super::background::Background;
 use super::{INVENTORY, Identities, LARGEST_INVENTORY, PART, StreamSum, part_name};
-use crate::commands::save_file::inventory::{FORMAT, FORMAT_WITH_CERTIFICATES, Inventory, SavedStream};
+use crate::commands::save_file::inventory::{FORMAT, FORMAT_WITH_OPTIONS, Inventory, SavedStream};
 use crate::error::BackupError;
 
 /// A tar archive pads each entry to a multiple of this many bytes.
@@ -55,9 +55,9 @@ fn parse(text: &[u8]) -> Result<Inventory, String> {
     // The parser's own message could quote a secret.
     let invalid = |error: serde_json::Error| format!("its inventory is invalid at byte {}", error.column());
     let Version { format } = serde_json::from_slice(text).map_err(invalid)?;
-    if !(FORMAT..=FORMAT_WITH_CERTIFICATES).contains(&format) {
+    if !(FORMAT..=FORMAT_WITH_OPTIONS).contains(&format) {
         return Err(format!(
-            "it has format {format}, and this version of Hoist reads {FORMAT} to {FORMAT_WITH_CERTIFICATES}"
+            "it has format {format}, and this version of Hoist reads {FORMAT} to {FORMAT_WITH_OPTIONS}"
         ));
     }
     let inventory: Inventory = serde_json::from_slice(text).map_err(invalid)?;

@@ -11,6 +11,7 @@ fn volume(stream: usize, key: &str, host: &str) -> SavedVolume {
         name: format!("app_{key}"),
         host: host.to_owned(),
         labels: BTreeMap::new(),
+        options: BTreeMap::new(),
         archive: SavedArchive {
             stream,
             ..SavedArchive::default()
