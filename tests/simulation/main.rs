@@ -7,6 +7,7 @@ mod cluster_networks;
 mod deploy;
 mod differences;
 mod handover;
+mod log_limits;
 mod moved_names;
 mod platforms;
 mod read_back;

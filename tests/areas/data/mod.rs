@@ -1,6 +1,7 @@
 //! Tests that data in bind mounts outlives changes of services and hosts, and the loss of its host.
 
 mod backups;
+mod defaults;
 
 use age::secrecy::ExposeSecret;
 use hoist_test_support::{LocalHost, Project, docker, inside};
@@ -145,7 +146,7 @@ fn postgres_keeps_its_rows_in_a_bind_mount() {
         ""
     );
 
-    let output = project.run(&["down", "--hosts"]).succeeds().output();
+    let output = project.run(&["down", "--hosts", "--volumes"]).succeeds().output();
     assert!(
         output.contains("deletes volume `./data`") && !output.contains("stays"),
         "{output}"
