@@ -1,6 +1,7 @@
 //! Tests that data in bind mounts outlives changes of services and hosts, and the loss of its host.
 
 mod backups;
+mod defaults;
 mod edits;
 
 use age::secrecy::ExposeSecret;
@@ -146,7 +147,7 @@ fn postgres_keeps_its_rows_in_a_bind_mount() {
         ""
     );
 
-    let output = project.run(&["down", "--hosts"]).succeeds().output();
+    let output = project.run(&["down", "--hosts", "--volumes"]).succeeds().output();
     assert!(
         output.contains("deletes volume `./data`") && !output.contains("stays"),
         "{output}"
