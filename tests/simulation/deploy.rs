@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -187,10 +187,15 @@ fn load(compose: &str) -> Project {
 }
 
 pub fn load_as(name: &str, compose: &str) -> Project {
-    let read = |_: &std::path::Path| Err(std::io::ErrorKind::NotFound.into());
+    load_from(Path::new("/srv/shop"), Path::new("compose.yaml"), name, compose)
+}
+
+/// Loads `compose` as the content of `file`, for a project in `directory`.
+pub fn load_from(directory: &Path, file: &Path, name: &str, compose: &str) -> Project {
+    let read = |_: &Path| Err(std::io::ErrorKind::NotFound.into());
     let request = LoadRequest {
-        files: vec![(PathBuf::from("compose.yaml"), compose.to_owned())],
-        directory: PathBuf::from("/srv/shop"),
+        files: vec![(file.to_owned(), compose.to_owned())],
+        directory: directory.to_owned(),
         name: Some(name.to_owned()),
         environment: ["PASSWORD", "KEY", "OTHER"]
             .map(|name| (name.to_owned(), format!("value of {name}")))

@@ -1,8 +1,8 @@
 //! Runs Hoist's commands on a simulated pool, in virtual time and with faults from a seed. See
 //! docs/internals/simulation.md.
 //!
-//! `SEEDS`, `HOST_SEEDS`, `DATA_SEEDS`, `FIRST_SEED` and `SCENARIO` choose the seeds. `TRACE=1`
-//! prints the trace of each one.
+//! `SEEDS`, `HOST_SEEDS`, `DATA_SEEDS`, `EDIT_SEEDS`, `FIRST_SEED` and `SCENARIO` choose the seeds.
+//! `TRACE=1` prints the trace of each one.
 
 #![expect(
     clippy::print_stdout,
@@ -15,6 +15,7 @@ mod commands;
 mod drills;
 mod dry_runs;
 mod each_change;
+mod edits;
 mod files;
 mod hosts;
 mod invariants;
@@ -48,7 +49,7 @@ use scenarios::Scenario;
 
 /// The number of seeds without `SEEDS`.
 const SEEDS: u64 = 140;
-/// Without `HOST_SEEDS` and `DATA_SEEDS`, their scenarios get one seed for this many of the others.
+/// Without `HOST_SEEDS`, `DATA_SEEDS` and `EDIT_SEEDS`, each kind gets one seed for this many of the others.
 const SEEDS_PER_HOST_SEED: u64 = 16;
 /// The number of tests that share the seeds.
 const PARTS: u64 = 4;
@@ -168,6 +169,16 @@ fn invariants_hold_for_sequences_with_data() {
         (first..first + variable("DATA_SEEDS").unwrap_or(share)).filter(is_chosen),
         hosts::data::run,
     );
+}
+
+#[test]
+fn invariants_hold_for_sequences_of_edits() {
+    let first = variable("FIRST_SEED").unwrap_or(0);
+    let only = std::env::var("SCENARIO").unwrap_or_default();
+    let is_chosen = |seed: &u64| only.is_empty() || format!("{:?}", edits::Storage::of(*seed)) == only;
+    let share = variable("SEEDS").unwrap_or(SEEDS).div_ceil(SEEDS_PER_HOST_SEED);
+    let seeds = first..first + variable("EDIT_SEEDS").unwrap_or(share);
+    check(seeds.filter(is_chosen), edits::run);
 }
 
 #[test]

@@ -16,5 +16,5 @@ pub use call::Refusal;
 pub use comparable::comparable;
 pub use fault::{Fault, Faults, PlannedFault};
 pub use simulation::Simulation;
-pub use state::{ImageConfig, MarkerRead, State};
+pub use state::{ImageConfig, MarkerRead, SharedWrite, State};
 pub use virtual_pool::{Change, Client, SentScript, Snapshot, VirtualPool};

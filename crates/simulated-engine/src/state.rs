@@ -41,6 +41,7 @@ use volumes::SimulatedVolume;
 
 pub use containers::markers::MarkerRead;
 pub use images::ImageConfig;
+pub use measurements::SharedWrite;
 
 /// Folders and files that exist on every host.
 const USUAL_PATHS: [&str; 21] = [

@@ -1,6 +1,7 @@
 //! Tests that data in bind mounts outlives changes of services and hosts, and the loss of its host.
 
 mod backups;
+mod postgres_upgrade;
 
 use age::secrecy::ExposeSecret;
 use hoist_test_support::{LocalHost, Project, docker, inside};

@@ -51,6 +51,12 @@ pub enum Invariant {
     NothingPaused,
     /// A replica starts on the data of its predecessor, unless the operator has given that up.
     KeepsData,
+    /// Each replica reads all that its service has written, unless a command has named the loss.
+    KeepsWrites,
+    /// Two services, or two replicas of a database, never run on the same data.
+    OneServer,
+    /// A command does its work, or is refused for a hazard and changes nothing.
+    DoneOrRefused,
 }
 
 pub type Violation = (Invariant, String);

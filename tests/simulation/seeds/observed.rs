@@ -140,7 +140,12 @@ pub fn images(state: &mut State) -> Vec<String> {
 
 /// Returns the revisions of `shop` by number, as their stored JSON.
 pub fn revisions(state: &mut State) -> BTreeMap<u64, Value> {
-    let target = format!(r#"/configs?filters={{"label":["{}=shop"]}}"#, labels::REVISION);
+    revisions_of(state, "shop")
+}
+
+/// Does the same as [`revisions`] for any project.
+pub fn revisions_of(state: &mut State, project: &str) -> BTreeMap<u64, Value> {
+    let target = format!(r#"/configs?filters={{"label":["{}={project}"]}}"#, labels::REVISION);
     let numbered = |config: Value| {
         let number = text(&config["Spec"]["Labels"][labels::REVISION_NUMBER])
             .parse()

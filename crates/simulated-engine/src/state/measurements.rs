@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::State;
+use super::{SimulatedContainer, State};
 use crate::fields::Fields;
 
 #[derive(Debug, Default, Clone)]
@@ -11,11 +11,28 @@ pub(super) struct Measurements {
     lowest_ready: BTreeMap<String, u64>,
     volumes_on_two_hosts: BTreeSet<String>,
     second_writers: BTreeSet<String>,
+    shared_writes: BTreeSet<SharedWrite>,
     pub adopted_restarts: u64,
     pub marker_reads: Vec<super::MarkerRead>,
 }
 
+/// Two containers that have run at the same moment, and could both write to a volume or path.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SharedWrite {
+    /// The folder on their host.
+    pub source: String,
+    /// The service of the container that has started first, as [`State::ready`] names it.
+    pub first: String,
+    /// The service of the other one.
+    pub second: String,
+}
+
 impl State {
+    /// Returns each [`SharedWrite`] so far.
+    pub fn shared_writes(&self) -> &BTreeSet<SharedWrite> {
+        &self.measurements.shared_writes
+    }
+
     /// Returns the number of ready replicas of a service: containers that run, are healthy if they
     /// have a healthcheck, and have not received their stop signal.
     ///
@@ -75,20 +92,16 @@ impl State {
     /// Checks who else uses the volumes of a container that has started.
     pub(super) fn measure_volumes(&mut self, host: usize, id: &str) {
         let (own, new) = (&self.hosts[host], &self.hosts[host].containers[id]);
-        let old = own
-            .containers
-            .values()
-            .filter(|old| old.id != id && old.service == new.service);
-        let old = old.filter(|old| old.is_running() && old.is_stopping);
-        let written = |mount: &&serde_json::Value| mount["RW"] == true;
-        for mount in old.flat_map(|old| &old.mounts).filter(written) {
-            if new
-                .mounts
-                .iter()
-                .filter(written)
-                .any(|own| own["Source"] == mount["Source"])
-            {
-                self.measurements.second_writers.insert(mount.text("Source").to_owned());
+        for old in own.containers.values().filter(|old| old.id != id && old.is_running()) {
+            for source in writable(old).filter(|source| writable(new).any(|other| other == *source)) {
+                if old.is_stopping && old.service == new.service {
+                    self.measurements.second_writers.insert(source.to_owned());
+                }
+                self.measurements.shared_writes.insert(SharedWrite {
+                    source: source.to_owned(),
+                    first: old.service.clone(),
+                    second: new.service.clone(),
+                });
             }
         }
         for name in own.containers[id].mounts.iter().map(|mount| mount.text("Name")) {
@@ -103,4 +116,11 @@ impl State {
             }
         }
     }
+}
+
+/// Returns the folders of its host to which a container can write.
+fn writable(container: &SimulatedContainer) -> impl Iterator<Item = &str> {
+    let mounts = container.mounts.iter();
+    let writable = mounts.filter(|mount| mount.flag("RW") && mount.text("Type") != "tmpfs");
+    writable.map(|mount| mount.text("Source"))
 }

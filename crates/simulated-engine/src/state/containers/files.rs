@@ -22,8 +22,9 @@ pub(in crate::state) struct StoredFile {
 }
 
 impl StoredFile {
-    pub(super) fn with_number(number: u64) -> StoredFile {
-        let (mut header, content) = (Header::new_gnu(), number.to_string().into_bytes());
+    pub(super) fn with_text(text: &str) -> StoredFile {
+        let content = text.as_bytes().to_vec();
+        let mut header = Header::new_gnu();
         header.set_entry_type(EntryType::Regular);
         header.set_mode(0o644);
         header.set_size(content.len() as u64);
@@ -48,6 +49,27 @@ impl StoredFile {
 }
 
 impl State {
+    /// Writes a file as the process of a container does.
+    ///
+    /// # Panics
+    ///
+    /// There is no such host, or no container with this id.
+    pub fn write_in_container(&mut self, host: &str, id: &str, path: &str, text: &str) {
+        let host = self.hosts.get_index_of(host).expect("the host exists");
+        self.write_file(host, id, path, StoredFile::with_text(text));
+    }
+
+    /// Reads a file as the process of a container does.
+    ///
+    /// # Panics
+    ///
+    /// There is no such host, or no container with this id.
+    pub fn read_in_container(&self, host: &str, id: &str, path: &str) -> Option<&[u8]> {
+        let host = self.hosts.get_index_of(host).expect("the host exists");
+        let (files, inside) = self.files_at(host, id, path);
+        Some(&files.get(&inside)?.content)
+    }
+
     /// Returns the location of a path: the volume that is mounted there, and the path in it.
     fn location(&self, host: usize, id: &str, path: &str) -> (Option<String>, String) {
         let mounts = self.hosts[host].containers[id].mounts.iter();

@@ -46,7 +46,7 @@ impl State {
             let found = files.get(&inside).and_then(StoredFile::number);
             let written = mount.flag("RW").then_some(self.marker_reads().len() as u64);
             if let Some(number) = written {
-                self.write_file(host, id, &path, StoredFile::with_number(number));
+                self.write_file(host, id, &path, StoredFile::with_text(&number.to_string()));
             }
             self.measurements.marker_reads.push(MarkerRead {
                 service: service.clone(),
