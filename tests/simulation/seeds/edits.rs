@@ -78,7 +78,13 @@ fn choose(session: &Session, random: &mut fastrand::Rng) -> Step {
     ];
     steps.extend(edits.map(Step::Edit));
     let of_storage: &[Edit] = match session.file.storage {
-        Storage::Named => &[Edit::Key, Edit::VolumeName, Edit::Label, Edit::Driver],
+        Storage::Named => &[
+            Edit::Key,
+            Edit::KeyWithName,
+            Edit::VolumeName,
+            Edit::Label,
+            Edit::Driver,
+        ],
         Storage::Anonymous | Storage::OfImage | Storage::Folder => &[Edit::StoreIn(Storage::Named)],
         Storage::Nowhere => &[Edit::StoreIn(Storage::OfImage), Edit::StoreIn(Storage::Anonymous)],
     };

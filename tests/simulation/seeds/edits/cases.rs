@@ -3,7 +3,8 @@
 use std::sync::LazyLock;
 
 use super::file::Edit::{
-    Driver, Image, Key, Label, MajorVersion, ProjectName, Replicas, Runtime, ServiceName, StoreIn, Variable, VolumeName,
+    Driver, Image, Key, KeyWithName, Label, MajorVersion, ProjectName, Replicas, Runtime, ServiceName, StoreIn,
+    Variable, VolumeName,
 };
 use super::file::{ComposeFile, POOL, Storage};
 use super::session::Outcome::{self, Done, Refused};
@@ -58,6 +59,7 @@ fn no_service_starts_empty_by_surprise() {
     let cases: &[Case] = &[
         ("label", NAMED, &[(Edit(Label), Done)]),
         ("key", DATABASE, &[(Edit(Key), Refused), (Accept, Done)]),
+        ("key, with the former name", DATABASE, &[(Edit(KeyWithName), Done), (Rollback, Done)]),
         ("key, as containers", containers(NAMED), &[(Edit(Key), Refused), (Accept, Done)]),
         ("name of the volume", NAMED, &[(Edit(VolumeName), Refused), (Accept, Done)]),
         ("name of the project", NAMED, &[(Edit(ProjectName), Refused), (Accept, Done)]),
@@ -71,7 +73,7 @@ fn no_service_starts_empty_by_surprise() {
 #[test]
 fn data_never_has_two_servers() {
     const FIXED_NAME: ComposeFile = ComposeFile {
-        volume_name: 1,
+        volume_name: Some(1),
         ..DATABASE
     };
     #[rustfmt::skip]

@@ -66,6 +66,8 @@ pub enum Edit {
     Replicas(u64),
     /// The key of the named volume.
     Key,
+    /// A new key, with the `name` that the volume has.
+    KeyWithName,
     /// Its `name`.
     VolumeName,
     Label,
@@ -87,8 +89,8 @@ pub struct ComposeFile {
     pub service: u32,
     pub project: u32,
     pub key: u32,
-    /// With 0, the volume has no `name`.
-    pub volume_name: u32,
+    /// The number of the key whose default name the volume has as its `name`.
+    pub volume_name: Option<u32>,
     pub label: u32,
 }
 
@@ -106,7 +108,7 @@ impl ComposeFile {
             service: 0,
             project: 0,
             key: 0,
-            volume_name: 0,
+            volume_name: None,
             label: 0,
         }
     }
@@ -122,7 +124,11 @@ impl ComposeFile {
             Edit::Runtime => self.as_containers = !self.as_containers,
             Edit::Replicas(replicas) => self.replicas = replicas,
             Edit::Key => self.key += 1,
-            Edit::VolumeName => self.volume_name += 1,
+            Edit::KeyWithName => {
+                self.volume_name = Some(self.volume_name.unwrap_or(self.key));
+                self.key += 1;
+            }
+            Edit::VolumeName => self.volume_name = Some(self.volume_name.unwrap_or(self.key) + 100),
             Edit::Label => self.label += 1,
             Edit::Driver => self.on_nfs = true,
         }
@@ -177,8 +183,8 @@ impl ComposeFile {
 
     fn volume(self) -> serde_json::Value {
         let mut volume = json!({"labels": {"team": numbered("team", self.label)}});
-        if self.volume_name > 0 {
-            volume["name"] = json!(numbered("rows", self.volume_name));
+        if let Some(number) = self.volume_name {
+            volume["name"] = json!(numbered("shop_data", number));
         }
         if self.on_nfs {
             volume["driver_opts"] = json!({"type": "nfs", "o": "addr=192.0.2.9", "device": ":/rows"});

@@ -108,7 +108,9 @@ impl Session {
     }
 
     pub fn can_accept(&self) -> bool {
-        self.refusal.as_ref().is_some_and(|refusal| refusal.accepting.is_some())
+        // Simulated hosts share no files of an NFS server, so no further step could find them.
+        let is_possible = |refusal: &Refusal| refusal.accepting.is_some() && !refusal.file.on_nfs;
+        self.refusal.as_ref().is_some_and(is_possible)
     }
 
     pub fn has_volume(&self) -> bool {
