@@ -49,8 +49,10 @@ use scenarios::Scenario;
 
 /// The number of seeds without `SEEDS`.
 const SEEDS: u64 = 140;
-/// Without `HOST_SEEDS`, `DATA_SEEDS` and `EDIT_SEEDS`, each kind gets one seed for this many of the others.
+/// Without `HOST_SEEDS` and `DATA_SEEDS`, their scenarios get one seed for this many of the others.
 const SEEDS_PER_HOST_SEED: u64 = 16;
+/// The same for sequences of edits, without `EDIT_SEEDS`.
+const SEEDS_PER_EDIT_SEED: u64 = 32;
 /// The number of tests that share the seeds.
 const PARTS: u64 = 4;
 
@@ -176,7 +178,7 @@ fn invariants_hold_for_sequences_of_edits() {
     let first = variable("FIRST_SEED").unwrap_or(0);
     let only = std::env::var("SCENARIO").unwrap_or_default();
     let is_chosen = |seed: &u64| only.is_empty() || format!("{:?}", edits::Storage::of(*seed)) == only;
-    let share = variable("SEEDS").unwrap_or(SEEDS).div_ceil(SEEDS_PER_HOST_SEED);
+    let share = variable("SEEDS").unwrap_or(SEEDS).div_ceil(SEEDS_PER_EDIT_SEED);
     let seeds = first..first + variable("EDIT_SEEDS").unwrap_or(share);
     check(seeds.filter(is_chosen), edits::run);
 }

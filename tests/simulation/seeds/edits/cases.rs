@@ -59,7 +59,7 @@ fn no_service_starts_empty_by_surprise() {
     let cases: &[Case] = &[
         ("label", NAMED, &[(Edit(Label), Done)]),
         ("key", DATABASE, &[(Edit(Key), Refused), (Accept, Done)]),
-        ("key, with the former name", DATABASE, &[(Edit(KeyWithName), Done), (Rollback, Done)]),
+        ("key, with the former name", DATABASE, &[(Edit(KeyWithName), Done), (Edit(Variable), Done)]),
         ("key, as containers", containers(NAMED), &[(Edit(Key), Refused), (Accept, Done)]),
         ("name of the volume", NAMED, &[(Edit(VolumeName), Refused), (Accept, Done)]),
         ("name of the project", NAMED, &[(Edit(ProjectName), Refused), (Accept, Done)]),

@@ -5,8 +5,8 @@ use std::sync::LazyLock;
 use hoist_simulated_engine::Snapshot;
 use serde_json::json;
 
-use crate::seeds::aged_pool::{WITHOUT_SHOP, prepare};
-use crate::seeds::files::File;
+use crate::seeds::aged_pool::{label_as_bootstrapped, prepare};
+use crate::seeds::files::{File, HOSTS};
 
 const APP_DATA: &str = "/data";
 const POSTGRES_DATA: &str = "/var/lib/postgresql/data";
@@ -15,7 +15,8 @@ const VERSIONS: u32 = 8;
 
 /// A pool whose registry has the images of the files.
 pub static POOL: LazyLock<Snapshot> = LazyLock::new(|| {
-    prepare(&WITHOUT_SHOP, async |pool| {
+    prepare(&Snapshot::of_new_cluster(&HOSTS), async |pool| {
+        label_as_bootstrapped(pool).await;
         pool.with(|state| {
             for minor in 0..VERSIONS {
                 let app = json!({"Cmd": ["serve"], "Volumes": {APP_DATA: {}}});
@@ -159,7 +160,7 @@ impl ComposeFile {
             "environment": {"RELEASE": self.variable},
             "restart": "unless-stopped",
             // Long enough for a successor to start meanwhile, if nothing holds it back.
-            "stop_grace_period": "4s",
+            "stop_grace_period": "3s",
             "deploy": {"replicas": self.replicas},
         });
         if self.as_containers {

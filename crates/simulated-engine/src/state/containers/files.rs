@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::Read;
 
+use jiff::Timestamp;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tar::{Archive, Builder, EntryType, Header};
@@ -35,6 +36,10 @@ impl StoredFile {
 
     pub(super) fn number(&self) -> Option<u64> {
         str::from_utf8(&self.content).ok()?.parse().ok()
+    }
+
+    fn modified(&self) -> Option<Timestamp> {
+        Timestamp::from_second(self.header.mtime().ok()?.try_into().ok()?).ok()
     }
 
     /// Returns the kind, owner and permissions, and the digest of the content.
@@ -220,8 +225,9 @@ impl State {
         let file = files.get(&inside).filter(|file| !file.header.entry_type().is_dir());
         // The highest bit of Go's `fs.FileMode` marks a folder.
         let (size, mode) = file.map_or((0, 1_u32 << 31), |file| (file.content.len(), 0));
+        let modified = file.and_then(StoredFile::modified).unwrap_or_default();
         let stat: Value =
-            json!({"name": name, "size": size, "mode": mode, "mtime": "0001-01-01T00:00:00Z", "linkTarget": ""});
+            json!({"name": name, "size": size, "mode": mode, "mtime": modified.to_string(), "linkTarget": ""});
         Ok(SimulatedResponse::Archive {
             stat,
             archive: archive.into_inner().map_err(broken)?,
