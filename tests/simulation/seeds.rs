@@ -1,8 +1,8 @@
 //! Runs Hoist's commands on a simulated pool, in virtual time and with faults from a seed. See
 //! docs/internals/simulation.md.
 //!
-//! `SEEDS`, `HOST_SEEDS`, `DATA_SEEDS`, `FIRST_SEED` and `SCENARIO` choose the seeds. `TRACE=1`
-//! prints the trace of each one.
+//! `SEEDS`, `HOST_SEEDS`, `DATA_SEEDS`, `EDIT_SEEDS`, `FIRST_SEED` and `SCENARIO` choose the seeds.
+//! `TRACE=1` prints the trace of each one.
 
 #![expect(
     clippy::print_stdout,
@@ -15,6 +15,7 @@ mod commands;
 mod drills;
 mod dry_runs;
 mod each_change;
+mod edits;
 mod files;
 mod hosts;
 mod invariants;
@@ -50,6 +51,8 @@ use scenarios::Scenario;
 const SEEDS: u64 = 140;
 /// Without `HOST_SEEDS` and `DATA_SEEDS`, their scenarios get one seed for this many of the others.
 const SEEDS_PER_HOST_SEED: u64 = 16;
+/// The same for sequences of edits, without `EDIT_SEEDS`.
+const SEEDS_PER_EDIT_SEED: u64 = 32;
 /// The number of tests that share the seeds.
 const PARTS: u64 = 4;
 
@@ -168,6 +171,16 @@ fn invariants_hold_for_sequences_with_data() {
         (first..first + variable("DATA_SEEDS").unwrap_or(share)).filter(is_chosen),
         hosts::data::run,
     );
+}
+
+#[test]
+fn invariants_hold_for_sequences_of_edits() {
+    let first = variable("FIRST_SEED").unwrap_or(0);
+    let only = std::env::var("SCENARIO").unwrap_or_default();
+    let is_chosen = |seed: &u64| only.is_empty() || format!("{:?}", edits::Storage::of(*seed)) == only;
+    let share = variable("SEEDS").unwrap_or(SEEDS).div_ceil(SEEDS_PER_EDIT_SEED);
+    let seeds = first..first + variable("EDIT_SEEDS").unwrap_or(share);
+    check(seeds.filter(is_chosen), edits::run);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod backups;
 mod defaults;
 mod edits;
+mod postgres_upgrade;
 
 use age::secrecy::ExposeSecret;
 use hoist_test_support::{LocalHost, Project, docker, inside};

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::Read;
 
+use jiff::Timestamp;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tar::{Archive, Builder, EntryType, Header};
@@ -22,8 +23,9 @@ pub(in crate::state) struct StoredFile {
 }
 
 impl StoredFile {
-    pub(super) fn with_number(number: u64) -> StoredFile {
-        let (mut header, content) = (Header::new_gnu(), number.to_string().into_bytes());
+    pub(super) fn with_text(text: &str) -> StoredFile {
+        let content = text.as_bytes().to_vec();
+        let mut header = Header::new_gnu();
         header.set_entry_type(EntryType::Regular);
         header.set_mode(0o644);
         header.set_size(content.len() as u64);
@@ -34,6 +36,10 @@ impl StoredFile {
 
     pub(super) fn number(&self) -> Option<u64> {
         str::from_utf8(&self.content).ok()?.parse().ok()
+    }
+
+    fn modified(&self) -> Option<Timestamp> {
+        Timestamp::from_second(self.header.mtime().ok()?.try_into().ok()?).ok()
     }
 
     /// Returns the kind, owner and permissions, and the digest of the content.
@@ -48,6 +54,27 @@ impl StoredFile {
 }
 
 impl State {
+    /// Writes a file as the process of a container does.
+    ///
+    /// # Panics
+    ///
+    /// There is no such host, or no container with this id.
+    pub fn write_in_container(&mut self, host: &str, id: &str, path: &str, text: &str) {
+        let host = self.hosts.get_index_of(host).expect("the host exists");
+        self.write_file(host, id, path, StoredFile::with_text(text));
+    }
+
+    /// Reads a file as the process of a container does.
+    ///
+    /// # Panics
+    ///
+    /// There is no such host, or no container with this id.
+    pub fn read_in_container(&self, host: &str, id: &str, path: &str) -> Option<&[u8]> {
+        let host = self.hosts.get_index_of(host).expect("the host exists");
+        let (files, inside) = self.files_at(host, id, path);
+        Some(&files.get(&inside)?.content)
+    }
+
     /// Returns the location of a path: the volume that is mounted there, and the path in it.
     fn location(&self, host: usize, id: &str, path: &str) -> (Option<String>, String) {
         let mounts = self.hosts[host].containers[id].mounts.iter();
@@ -198,8 +225,9 @@ impl State {
         let file = files.get(&inside).filter(|file| !file.header.entry_type().is_dir());
         // The highest bit of Go's `fs.FileMode` marks a folder.
         let (size, mode) = file.map_or((0, 1_u32 << 31), |file| (file.content.len(), 0));
+        let modified = file.and_then(StoredFile::modified).unwrap_or_default();
         let stat: Value =
-            json!({"name": name, "size": size, "mode": mode, "mtime": "0001-01-01T00:00:00Z", "linkTarget": ""});
+            json!({"name": name, "size": size, "mode": mode, "mtime": modified.to_string(), "linkTarget": ""});
         Ok(SimulatedResponse::Archive {
             stat,
             archive: archive.into_inner().map_err(broken)?,
