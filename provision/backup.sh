@@ -52,9 +52,42 @@ open() {
   esac
 }
 
-# measure SNAPSHOT...: sets `bytes`, `file_bytes` and, if the snapshot has a dump, `dump_bytes`.
+# open_or_create [MUST_EXIST]
+open_or_create() {
+  open 20
+  if [ "$found" = 10 ]; then
+    if [ -n "${1-}" ]; then echo "there is no repository at $RESTIC_REPOSITORY" >&2; exit 10; fi
+    restic init >/dev/null
+    echo "created the repository $RESTIC_REPOSITORY"
+  fi
+}
+
+# list TAGS: writes a line for each snapshot to /tmp/snapshots, the oldest first.
+list() {
+  : >/tmp/snapshots
+  restic --no-lock snapshots --json --tag "$1" >/tmp/listed || return
+  sed 's/{"time"/\n/g' /tmp/listed >/tmp/snapshots
+}
+
+# ids OPTION_OF_GREP...: prints the ids of some of these lines.
+ids() { grep "$@" /tmp/snapshots | sed -n 's/.*"short_id":"\([0-9a-f]*\)".*/\1/p'; }
+
+# accept: removes the tag `partial` from the snapshot `id`, which gives it another id.
+accept() {
+  until restic tag --quiet --retry-lock 1m --remove partial "$id" >/dev/null 2>/tmp/error; do
+    # A repository that only appends keeps both snapshots, with an error.
+    [ $? = 11 ] || break
+    echo "waiting for another user of the repository"
+    restic unlock --quiet
+  done
+  list "$tags"
+  id=$(ids "\"original\":\"$id" | tail -n 1)
+  if [ -z "$id" ]; then cat /tmp/error >&2; exit 1; fi
+}
+
+# measure SNAPSHOT: sets `bytes`, `file_bytes` and, if the snapshot has a dump, `dump_bytes`.
 measure() {
-  restic --no-lock ls --json "$@" /backup/dump >/tmp/listed || return
+  restic --no-lock ls --json "$1" /backup/dump >/tmp/listed || return
   bytes=$(sed -n 's/.*"total_bytes_processed":\([0-9]*\).*/\1/p' /tmp/listed)
   dump_bytes=$(sed -n 's/^{"name":"output",.*"size":\([0-9]*\).*/\1/p' /tmp/listed)
   file_bytes=$((${bytes:-0} - ${dump_bytes:-0}))
@@ -80,50 +113,73 @@ case ${1-} in
   # HOST TAGS files|loaded [OPTION_OF_FORGET...]
   # Controllers since storage format 5 also set HOIST_VOLUME to the key of the data, HOIST_FORMER to
   # the tags of the snapshot to compare with, and HOIST_MUST_EXIST once the pool has had a repository.
+  # Since format 13, HOIST_MOMENT may name the folder that the controller's `capture` has prepared. The
+  # volume is at /live/data then, and a dump is in the folder HOIST_DUMP.
   hoist-save)
-    host=$2 tags=$3 kind=$4 dump='' verdict=0
+    host=$2 tags=$3 kind=$4 dump='' verdict=0 last_change='' parent='' leftovers=''
     shift 4
-    trap 'rm -rf /tmp/cache /backup/dump/output' EXIT
-    open 20
-    if [ "$found" = 10 ]; then
-      if [ -n "${HOIST_MUST_EXIST-}" ]; then echo "there is no repository at $RESTIC_REPOSITORY" >&2; exit 10; fi
-      restic init >/dev/null
-      echo "created the repository $RESTIC_REPOSITORY"
+    trap 'rm -rf /tmp/cache /backup/dump/output ${HOIST_MOMENT:+"$HOIST_MOMENT"}' EXIT
+    if [ -n "${HOIST_MOMENT-}" ]; then
+      if [ -e "$HOIST_MOMENT/data" ]; then
+        ln -s "$HOIST_MOMENT" /backup
+      else
+        last_change=$(cat "$HOIST_MOMENT/last-change")
+        ln -s /live /backup
+      fi
+      if [ -n "${HOIST_DUMP-}" ]; then ln -s "$HOIST_DUMP" /backup/dump; fi
     fi
+    open_or_create "${HOIST_MUST_EXIST-}"
     # Removes only the locks of processes that have died.
     restic unlock --quiet
     if [ -f /backup/data ]; then tags=$tags,file; fi
     if [ -d /backup/dump ]; then dump=/backup/dump/output; fi
-    if [ "$kind" = loaded ] && [ ! -s "$dump" ]; then echo "the dump has printed nothing to load" >&2; exit 1; fi
-    # The first snapshot has none before it. Any other error must not keep this one from being made.
+    if [ -n "$dump" ] && [ ! -s "$dump" ]; then echo "the dump has printed nothing" >&2; exit 1; fi
+    # The first snapshot has none before it. An error must not keep this one from being made.
     is_measured=yes
-    if [ -n "${HOIST_FORMER-}" ] && ! measure --tag "$HOIST_FORMER" latest 2>/tmp/error; then
-      if ! grep -q 'no snapshot found' /tmp/error; then
+    if [ -n "${HOIST_FORMER-}" ]; then
+      if list "$HOIST_FORMER" 2>/tmp/error && former=$(ids -v '"partial"' | tail -n 1) &&
+        { [ -z "$former" ] || measure "$former" 2>/tmp/error; }; then
+        leftovers=$(ids '"partial"')
+        if [ -n "$last_change" ]; then parent=$(ids -v '"replaced"' | tail -n 1); fi
+      else
         is_measured=no
         echo "cannot read the snapshot before it: $(cat /tmp/error)" >&2
       fi
     fi
     code=0
-    restic backup --retry-lock 10m --host "$host" --tag "$tags" --group-by tags --exclude '*.hoist-restore' \
-      /backup/data ${dump:+"$dump"} >/tmp/saved || code=$?
-    # With code 3, the snapshot lacks files. A restore that loads the dump needs none.
-    case "$code $kind" in
-      0* | "3 loaded") ;;
-      "3 files") restic tag --retry-lock 10m --add partial --tag "$tags" latest; exit 3 ;;
-      *) exit "$code" ;;
-    esac
+    # A snapshot of live data is partial until it is known that nothing has changed, also if this is killed.
+    restic backup --retry-lock 10m --host "$host" --tag "$tags${last_change:+,partial}" --group-by tags \
+      ${parent:+--parent "$parent"} --exclude '*.hoist-restore' /backup/data ${dump:+"$dump"} >/tmp/saved || code=$?
+    if [ "$code" != 0 ] && [ "$code" != 3 ]; then exit "$code"; fi
     id=$(sed -n 's/^snapshot \(.*\) saved$/\1/p' /tmp/saved)
+    if [ -n "$last_change" ]; then
+      if [ "$(find /backup/data -exec stat -c %Z {} + 2>/dev/null | sort -n | tail -n 1)" != "$last_change" ]; then
+        echo "$HOIST_VOLUME on $host: it has changed while it was read"
+        exit 95
+      fi
+      if [ "$code" = 3 ]; then exit 3; fi
+      accept
+    elif [ "$code $kind" = "3 files" ]; then
+      # The snapshot lacks files. A restore that loads the dump needs none.
+      restic tag --retry-lock 10m --add partial "$id"
+      exit 3
+    fi
     echo "${HOIST_VOLUME:-volume} on $host: saved $(sed -n 's/^processed //p' /tmp/saved) as snapshot $id"
     if [ "$is_measured" = no ]; then exit 1; fi
     if [ -n "${HOIST_FORMER-}" ]; then judge "$id"; fi
-    # A snapshot that has lost data must not push out a good one. A dump that never prints anything may
-    # write to the volume instead.
-    if [ $# != 0 ] && { [ "$verdict" = 0 ] || [ "$verdict" = 93 ]; }; then
+    if [ -n "$leftovers" ] && list "$tags"; then
+      # No restore uses them, so they can wait for the next backup if the repository is busy.
+      ids '"partial"' | while read -r one; do restic forget "$one" >/dev/null 2>&1 || break; done
+    fi
+    # A snapshot that has lost data must not push out a good one.
+    if [ $# != 0 ] && [ "$verdict" = 0 ]; then
       # With code 11, another process has a lock. The next backup removes the old snapshots then.
       restic forget --quiet --retry-lock 1m --tag "$tags" --group-by tags --prune "$@" || [ $? = 11 ]
     fi
     exit "$verdict"
     ;;
+  # [MUST_EXIST]
+  hoist-open) open_or_create "${2-}" ;;
   # HOST TAGS: saves data that a restore has replaced, and prints the id.
   hoist-keep)
     tags=$3,replaced

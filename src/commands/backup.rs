@@ -15,7 +15,7 @@ use crate::cli::settings::Settings;
 use crate::commands::jobs;
 use crate::ui::jobs as shown;
 use crate::ui::output::Output;
-use hoist_deploy::commands::backup::{self, SnapshotChoice, SnapshotPart};
+use hoist_deploy::commands::backup::{self, ReplaceRequest, SnapshotChoice, SnapshotPart};
 use hoist_deploy::commands::jobs::ScheduledJob;
 use hoist_deploy::commands::restore::restore_chosen;
 use hoist_engine::jobs::BACKUP;
@@ -55,6 +55,10 @@ enum BackupCommand {
         /// With `--replace`: use the backups of this environment; `production` is the project itself
         #[arg(long, value_name = "ENVIRONMENT", requires = "replace")]
         from: Option<String>,
+        /// With `--from`: delete the replaced data, and save no snapshot of it. An environment without `x-backup`
+        /// needs this
+        #[arg(long, requires = "from")]
+        delete_replaced: bool,
         /// Restore onto this host [default: one that fits the services]
         #[arg(long, value_name = "HOST")]
         to: Option<String>,
@@ -148,6 +152,7 @@ pub async fn backup(arguments: BackupArguments, settings: &Settings, output: &Ou
             choice,
             replace,
             from,
+            delete_replaced,
             to,
             waiting,
         } => {
@@ -157,15 +162,13 @@ pub async fn backup(arguments: BackupArguments, settings: &Settings, output: &Ou
                 .transpose()?;
             let command = async |operator: &_| {
                 if replace {
-                    Box::pin(backup::replace_from(
-                        &project,
-                        source.as_ref(),
-                        operator,
-                        &volumes,
+                    let request = ReplaceRequest {
+                        volumes: &volumes,
                         choice,
-                        is_dry_run,
-                    ))
-                    .await
+                        from: source.as_ref(),
+                        deletes_replaced: delete_replaced,
+                    };
+                    Box::pin(backup::replace(&project, operator, &request, is_dry_run)).await
                 } else {
                     restore_chosen(&project, operator, &volumes, choice, to.as_deref(), is_dry_run).await
                 }

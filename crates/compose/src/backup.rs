@@ -5,7 +5,7 @@ use crate::jobs::BACKUP;
 use crate::model::{Backup, Dump, Project};
 use crate::source::Diagnostic;
 use crate::tree::{Entry, Node, Put, Value};
-use crate::typed::read::{entries, flag, list, text, text_map, whole};
+use crate::typed::read::{entries, flag, list, optional_flag, text, text_map, whole};
 
 const KEY: &str = "x-backup";
 const IMAGE: &str = "restic/restic:0.18.1";
@@ -102,6 +102,7 @@ pub fn read(tree: &Node, findings: &mut Findings) -> Option<Backup> {
     let mut backup = Backup {
         repository: repository(own, findings),
         options: text_map(own, "options").into_iter().collect(),
+        pause: optional_flag(own, "pause").unwrap_or(true),
         ..Backup::default()
     };
     for (period, _) in entries(own, "keep") {

@@ -47,6 +47,9 @@ async fn run(engine: &Engine, project: &str, service: &str, command: &str, mut f
         target.write_all(&part.bytes)?;
     }
     match engine.exec_exit_code(&id, false).await? {
+        0 if file.metadata()?.len() == 0 => {
+            Err(format!("the `dump` of `{service}` has printed nothing; it must write to its standard output").into())
+        }
         0 => Ok(file.sync_all()?),
         code => Err(format!("the `dump` of `{service}` exited with code {code}").into()),
     }

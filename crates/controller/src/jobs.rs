@@ -4,6 +4,7 @@
 //! of several controllers, one decides on a run, and any may continue it.
 
 mod backup;
+mod backup_steps;
 mod backup_task;
 mod steps;
 mod timetable;
@@ -89,7 +90,7 @@ impl Job<'_> {
             job: self.label(labels::SERVICE).to_owned(),
             ..JobState::default()
         });
-        state.format = backups::WITH_GENERATIONS;
+        state.format = backups::WITH_MOMENTS;
         if let Some(backup) = self
             .definition
             .backup

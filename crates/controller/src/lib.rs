@@ -7,6 +7,8 @@
 
 mod alerts;
 mod ca;
+#[cfg(target_os = "linux")]
+mod capture;
 pub mod dns;
 mod dump;
 pub mod external_account;
@@ -44,11 +46,16 @@ const CALL_LIMIT: Duration = Duration::from_secs(15);
 /// An error that is only logged or shown.
 pub type Failure = Box<dyn std::error::Error + Send + Sync>;
 
-/// Runs the controller. Returns only if it cannot start, or if it is to write a dump, to forward, or to serve a viewer.
+/// Runs the controller. Returns only if it cannot start, or if it is a step of a backup, forwards, or serves a viewer.
 pub fn main() -> ExitCode {
-    match &Vec::from_iter(std::env::args())[..] {
-        [_, command, arguments @ ..] if command == forward::COMMAND => return forward::run(arguments),
-        [_, command, key] if command == viewer::COMMAND => return viewer::run(key),
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    #[cfg(target_os = "linux")]
+    if let Some(code) = capture::run(&arguments) {
+        return code;
+    }
+    match &arguments[..] {
+        [command, arguments @ ..] if command == forward::COMMAND => return forward::run(arguments),
+        [command, key] if command == viewer::COMMAND => return viewer::run(key),
         _ => {}
     }
     tracing_subscriber::fmt()

@@ -9,6 +9,7 @@ mod dns_records;
 mod environments;
 mod executor;
 mod file_access;
+mod former_backups;
 pub(crate) mod hosts;
 mod monitored;
 mod not_fetched;

@@ -5,6 +5,7 @@ mod certificates;
 pub(crate) mod promoted;
 mod pull_policies;
 mod read_back;
+pub(crate) mod repository;
 mod revision;
 mod stale;
 

@@ -6,19 +6,12 @@ pub mod isolation;
 pub mod replacement;
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use crate::data::{self, DataSource};
 use crate::plan_builder::PlanBuilder;
-use crate::resources::{anonymous_volumes, volumes};
+use crate::resources::volumes;
 use hoist_compose::model::{Dump, Mount, MountKind, Project, Service};
-use hoist_engine::Observation;
 use hoist_engine::jobs::{self, BackupDefinition};
-
-/// The last parts of the names of images whose files are useless if they are copied while they change.
-const DATABASES: &str = "postgres postgresql postgis pgvector timescaledb timescaledb-ha mysql mysql-server \
-    mariadb percona percona-server mongo mongodb mongodb-community-server clickhouse clickhouse-server cassandra \
-    cockroach elasticsearch opensearch influxdb neo4j";
 
 /// Returns the data behind a mount, whether the project has a backup of it or not.
 pub fn source_of(project: &Project, mount: &Mount) -> Option<DataSource> {
@@ -149,15 +142,8 @@ pub(crate) fn definition(project: &Project) -> Option<BackupDefinition> {
             .collect(),
         skipped: skipped(project),
         dumps: dumps.collect(),
+        pause: backup.pause,
     })
-}
-
-fn is_database(service: &Service) -> bool {
-    let name = service
-        .image
-        .as_deref()
-        .and_then(|image| image.split('@').next()?.rsplit('/').next()?.split(':').next());
-    service.job.is_none() && DATABASES.split(' ').any(|known| Some(known) == name)
 }
 
 /// Returns the known reasons why a `load` may succeed although data is missing.
@@ -207,23 +193,8 @@ fn risks_of_load(project: &Project, service: &Service, dump: &Dump) -> Vec<&'sta
         .collect()
 }
 
-/// Says which data a running service has in a `VOLUME` of its image, where the file mounts nothing.
-pub fn unsaved_of_image(service: &Service, observed: &Observation) -> Option<String> {
-    let mut paths = anonymous_volumes::of_service(observed, &service.name);
-    paths.retain(|path| {
-        service
-            .mounts
-            .iter()
-            .all(|mount| Path::new(&mount.target) != Path::new(path))
-    });
-    let paths = anonymous_volumes::list(&paths)?;
-    Some(format!(
-        "has no backup of {paths}: its image has a `VOLUME` there; mount a named volume at that path"
-    ))
-}
-
 pub(crate) fn add_notes(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
-    let (project, observed) = (builder.project(), builder.observed());
+    let project = builder.project();
     let Some(backup) = &project.backup else { return };
     let skipped = skipped(project);
     for service in chosen {
@@ -234,26 +205,6 @@ pub(crate) fn add_notes(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
                 Some(format!("services.{name}.{attribute}")),
             )
         };
-        if let Some(text) = unsaved_of_image(service, observed) {
-            note(&text, "image");
-        } else if is_database(service)
-            && service.command.is_none()
-            && service.mounts.iter().all(|mount| mount.read_only)
-        {
-            note("is a database without a volume, so it has no backup", "image");
-        }
-        match backup.dumps.iter().find(|dump| dump.service == *name) {
-            _ if own.is_empty() || !is_database(service) => {}
-            None => note(
-                "is a database without `x-backup.dump`: a copy of files that change may not restore",
-                "image",
-            ),
-            Some(Dump { load: None, .. }) => note(
-                "has no `x-backup.load`: a restore writes its files, and does not use the dump",
-                "x-backup",
-            ),
-            Some(_) => {}
-        }
         for dump in backup.dumps.iter().filter(|dump| dump.service == *name) {
             for risk in risks_of_load(project, service, dump) {
                 note(risk, "x-backup");

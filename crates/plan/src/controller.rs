@@ -18,7 +18,7 @@ use crate::resources::kept_images;
 use crate::swarm::spec_parts;
 use crate::{Readiness, ServicePlan, digest};
 use hoist_engine::acme::{self, Wanted};
-use hoist_engine::backups::WITH_GENERATIONS;
+use hoist_engine::backups::{WITH_GENERATIONS, WITH_MOMENTS};
 use hoist_engine::jobs::{Definition, WITH_CONCURRENCY};
 use hoist_engine::observation::{
     Observation, ObservedIngress, ObservedNode, ObservedObject, ObservedService, TaskState,
@@ -46,8 +46,8 @@ pub struct Duties {
     pub receivers: BTreeMap<String, Option<String>>,
     /// Those of `jobs` that have `concurrency`, which a controller of storage format 3 ignores.
     pub with_concurrency: BTreeSet<String>,
-    /// Those of `jobs` that are backups.
-    pub backups: BTreeSet<String>,
+    /// Those of `jobs` that are backups, each with the storage format that it needs.
+    pub backups: BTreeMap<String, u32>,
     /// The secrets with a token for the metrics. Only those among `receivers` count.
     pub tokens: BTreeSet<String>,
     /// The same for those with DNS zones or an external account.
@@ -84,7 +84,10 @@ impl Duties {
         self.with_concurrency.remove(name);
         self.backups.remove(name);
         if let Some(own) = Definition::scheduled(label(labels::JOB)) {
-            self.backups.extend(own.backup.map(|_| name.to_owned()));
+            if let Some(backup) = own.backup {
+                let format = if backup.pause { WITH_MOMENTS } else { WITH_GENERATIONS };
+                self.backups.insert(name.to_owned(), format);
+            }
             self.jobs.insert(name.to_owned(), own.controller_image);
             self.with_concurrency.extend(own.concurrency.map(|_| name.to_owned()));
         }
@@ -99,17 +102,16 @@ impl Duties {
 
     /// Returns the storage format that the controller must know, if 3 is not enough.
     pub fn format(&self) -> Option<u32> {
-        if !self.previews.is_empty() {
+        let of_others = if !self.previews.is_empty() {
             Some(hoist_engine::previews::FORMAT)
         } else if self.has_zones() {
             Some(hoist_engine::dns::FORMAT)
         } else if self.has_metrics() {
             Some(hoist_engine::alerts::WITH_METRICS)
-        } else if self.backups.is_empty() {
-            (!self.with_concurrency.is_empty()).then_some(WITH_CONCURRENCY)
         } else {
-            Some(WITH_GENERATIONS)
-        }
+            (!self.with_concurrency.is_empty()).then_some(WITH_CONCURRENCY)
+        };
+        self.backups.values().copied().chain(of_others).max()
     }
 
     fn has_zones(&self) -> bool {

@@ -182,9 +182,9 @@ fn migration_changes_only_its_preview(shop: &Shop) {
         ["preview-2", "preview-1", "staging"].map(|env| shop.page(env)),
         ["11 dog", SAVED, SAVED]
     );
-    assert_has(
-        &shop.hoist("preview-2", "backup restore rows --replace --from staging"),
-        &["replaced data is deleted"],
+    shop.hoist(
+        "preview-2",
+        "backup restore rows --replace --from staging --delete-replaced",
     );
     assert_eq!(shop.page("preview-2"), "1000 dog");
     let over = shop.project.run_with(&[("LIMIT", "2")], &shop.words("preview-3", "up"));

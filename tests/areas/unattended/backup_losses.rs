@@ -6,14 +6,14 @@ use crate::shared::alerts::Lab;
 use crate::shared::expect::{assert_has, until};
 use crate::shared::sftp::sftp;
 
-const NEVER: &str = "schedule: 0 3 29 2 *";
+pub(super) const NEVER: &str = "schedule: 0 3 29 2 *";
 const APP: &str = "
 services: {app: {image: busybox, command: sleep 3600, init: true, volumes: ['data:/data']}}
 jobs: {unused: {image: busybox, volumes: ['later:/data']}}
 volumes: {data: {}, later: {}}";
 
 /// Only `options` names the key, so each call of restic needs them.
-fn write(lab: &Lab, repository: &str, settings: &str, rest: &str) {
+pub(super) fn write(lab: &Lab, repository: &str, settings: &str, rest: &str) {
     lab.write(&format!(
         "  id: {{file: id}}\n  known: {{file: known_hosts}}
 x-backup: {{repository: '{repository}', password: password, files: {{/key: id, /root/.ssh/known_hosts: known}},
@@ -115,7 +115,7 @@ fn good_snapshots_outlast_mistakes() {
 const DB: &str = "
 services:
   db:
-    build: {dockerfile_inline: \"FROM busybox\\nVOLUME /own\"}
+    image: busybox
     command: sleep 3600
     init: true
     volumes: ['data:/data', 'files:/files']
@@ -129,7 +129,6 @@ fn dumps_that_hang_shrink_or_load_nothing_are_reported() {
     let repository = &sftp(&lab.project, &lab.address);
     write(&lab, repository, &format!("{NEVER}, timeout: 40s"), DB);
     lab.hoist("up");
-    assert_has(&lab.hoist("plan"), &["has no backup of `/own`"]);
     let set_dump = |script| lab.hoist(&format!("exec db sh -c 'echo {script} | tee /data/dump /files/a'"));
     set_dump("sleep 999");
     assert_has(
@@ -151,10 +150,7 @@ fn dumps_that_hang_shrink_or_load_nothing_are_reported() {
     lab.hoist("upgrade db next --cleanup");
     let warning = "volume `data` has a dump of less than a tenth";
     assert_has(&lab.hoist("backup now"), &[warning]);
-    assert_has(
-        &lab.hoist("backup verify"),
-        &[warning, "has no backup of `/own`", "has loaded its dump"],
-    );
+    assert_has(&lab.hoist("backup verify"), &[warning, "has loaded its dump"]);
     write(&lab, repository, NEVER, &next.replace("/data/loaded", "/dev/null"));
     lab.run("backup verify").fails(34, &["has written nothing"]);
     lab.hoist("down --volumes");
@@ -166,4 +162,94 @@ fn dumps_that_hang_shrink_or_load_nothing_are_reported() {
     write(&lab, repository, NEVER, &next);
     lab.hoist("backup restore data --replace");
     assert_has(&lab.hoist("exec next cat /data/loaded"), &["9\n10\n"]);
+}
+
+const TWO_VOLUMES: &str = "
+services:
+  app:
+    image: busybox
+    command: sh -c 'test -e /data/row || echo $$HOSTNAME | tee /data/row /old/row; sleep 3600'
+    init: true
+    volumes: ['data:/data', 'old:/old']
+volumes: {data: {}, old: {}}";
+
+fn with_one_volume() -> String {
+    TWO_VOLUMES.replace(", 'old:/old'", "").replace(", old: {}", "")
+}
+
+#[test]
+fn backups_outlast_rollbacks_and_deleted_volumes() {
+    let lab = Lab::new("outlast", 1, 244);
+    let repository = &sftp(&lab.project, &lab.address);
+    lab.write(TWO_VOLUMES);
+    lab.hoist("up");
+    write(&lab, repository, NEVER, TWO_VOLUMES);
+    lab.hoist("up");
+    lab.hoist("rollback --to 1");
+    assert_has(
+        &lab.hoist("backup now"),
+        &["data on lab-1: saved", "old on lab-1: saved"],
+    );
+
+    write(&lab, repository, NEVER, &with_one_volume());
+    lab.hoist("up");
+    let removal = "docker container prune --force; docker volume rm $(docker volume ls -qf name=_old)";
+    inside(&lab.project.hosts()[0].id, removal);
+    assert_has(&lab.hoist("backup now"), &["data on lab-1: saved", "complete"]);
+
+    let silent = with_one_volume().replace("init: true", "init: true\n    x-backup: {dump: 'true'}");
+    write(&lab, repository, NEVER, &silent);
+    lab.hoist("up");
+    lab.run("backup now").fails(32, &["has printed nothing"]);
+    assert_eq!(lab.list("backup").len(), 3);
+}
+
+#[test]
+fn new_pools_and_environments_lose_no_data() {
+    let lab = Lab::new("anew", 1, 245);
+    let repository = &sftp(&lab.project, &lab.address);
+    let app = &with_one_volume();
+    write(&lab, repository, NEVER, app);
+    lab.hoist("up");
+    lab.hoist("backup now");
+    let row = lab.hoist("exec app cat /data/row");
+
+    lab.hoist("down --volumes --hosts --force");
+    let refusal = [
+        "would start empty",
+        "`hoist backup restore data`",
+        "`hoist up --start-empty data`",
+    ];
+    lab.run("up --yes").fails(12, &refusal);
+    lab.run("plan").fails(12, &refusal);
+    assert!(!lab.hoist("up --start-empty data --dry-run").contains("no effect"));
+    lab.project.write("password", "another");
+    lab.run("up").fails(9, &["wrong password", "--start-empty data"]);
+    lab.project.write("password", crate::shared::alerts::SECRET);
+    assert_eq!(
+        lab.project.hosts()[0].docker(&["volume", "ls", "-qf", "name=_data"]),
+        ""
+    );
+    lab.hoist("backup restore data");
+    lab.hoist("up");
+    assert_eq!(lab.hoist("exec app cat /data/row"), row);
+
+    let restore = "--env staging backup restore data --replace --from production";
+    let staging_row = || {
+        lab.run("--env staging exec app cat /data/row")
+            .succeeds()
+            .stdout
+            .clone()
+    };
+    lab.project.write("compose.staging.yaml", "x-backup: !reset null");
+    lab.hoist("--env staging up");
+    lab.run(restore)
+        .fails(12, &["would be deleted", "--from production --delete-replaced"]);
+    assert_ne!(staging_row(), row);
+    lab.hoist(&format!("{restore} --delete-replaced"));
+    assert_eq!(staging_row(), row);
+    let settings = format!("x-backup: {{repository: '{repository}-staging'}}");
+    lab.project.write("compose.staging.yaml", &settings);
+    assert_has(&lab.hoist(restore), &["the replaced data is snapshot"]);
+    lab.hoist("--env staging down --volumes");
 }

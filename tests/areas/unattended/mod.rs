@@ -1,6 +1,7 @@
 //! Tests scheduled jobs, backups and alerts.
 
 mod backup_losses;
+mod backup_moments;
 mod backups;
 mod jobs;
 mod outage;

@@ -57,7 +57,7 @@ volumes: {{data: {{}}}}"
     };
     file(3600);
     for words in [
-        "up",
+        "up --start-empty data",
         "notify test",
         "ci create first",
         "viewer create first",

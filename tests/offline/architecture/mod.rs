@@ -96,8 +96,6 @@ fn only_known_work_does_without_the_lock() {
     let mut sources = read(&["src", "crates/deploy/src"]);
     sources.retain(|_, text| text.contains("Held::WAIVED") || text.contains("execute::execute("));
     let known = [
-        // The containers and volumes of one backup or restore, under names that no other command uses.
-        "commands/backup/scratch.rs",
         // A pool without a leader, which cannot hold a lock.
         "hosts/remove_hosts.rs",
         // Released signatures, whose callers take the lock.
@@ -105,6 +103,8 @@ fn only_known_work_does_without_the_lock() {
         "pipeline.rs",
         "pipeline/released.rs",
         "session.rs",
+        // The containers and volumes of one backup or restore, under names that no other command uses.
+        "session/repository/scratch.rs",
         // The registry for built images, which `build` and `push` need without changing a project.
         "steps/builds.rs",
         // A released signature too.

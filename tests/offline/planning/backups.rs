@@ -17,8 +17,8 @@ fn plan_warns_of_backups_that_would_not_restore() {
         healthcheck: {test: pg_isready -h 127.0.0.1}, x-backup: {dump: pg_dump, load: pg_restore}";
     for (right, wrong, expected) in [
         ("", "", ""),
-        ("x-backup", "x-other", "is a database without `x-backup.dump`"),
-        (", load: pg_restore", "", "has no `x-backup.load`"),
+        ("x-backup", "x-other", ""),
+        (", load: pg_restore", "", ""),
         ("pg_restore", "psql", "ON_ERROR_STOP"),
         (" -h 127.0.0.1", "", "may seem ready"),
         ("pg_isready -h 127.0.0.1", "mariadb-admin ping", "may seem ready"),
@@ -26,11 +26,6 @@ fn plan_warns_of_backups_that_would_not_restore() {
             "pg_isready -h 127.0.0.1}, x-backup: {dump: pg_dump",
             "healthcheck.sh}, x-backup: {dump: mariadb-dump -A",
             "replaces the password",
-        ),
-        (
-            "pg_restore}",
-            "pg_restore}}, other: {image: mariadb",
-            "is a database without a volume",
         ),
         ("']", "', 'cache:/cache']", ""),
         ("']", "', /other]", "anonymous volume"),

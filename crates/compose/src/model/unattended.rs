@@ -44,6 +44,8 @@ pub struct Backup {
     pub keep: BTreeMap<String, u64>,
     /// The extended options of restic, as in its `--option`.
     pub options: BTreeMap<String, String>,
+    /// Whether writers may be paused, so that files are saved as they are at one moment.
+    pub pause: bool,
     /// The data with `x-backup: false`.
     pub skipped: Vec<String>,
     /// Sorted by service.

@@ -29,6 +29,7 @@ pub const BACKUP: Syntax = In(&closed(&[
     key("schedule", TEXT),
     key("timezone", TEXT),
     key("timeout", DURATION),
+    key("pause", BOOLEAN).printed(Printed::Stated),
     key("options", Map(&NOT_EMPTY, &SCALAR)),
     key("keep", In(&KEEP)),
 ])

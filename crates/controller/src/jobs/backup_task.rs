@@ -1,14 +1,12 @@
-//! Defines the task of a backup's step, and reads its result.
+//! Defines the task of a backup's step.
 
+use super::backup_steps::MUST_EXIST;
 use super::steps::only_on;
 use super::{Job, container_of, mount_of};
 use crate::dump;
 use hoist_engine::jobs::{self, BackupDefinition, DataCopy, JobState, Step};
 use hoist_engine::{EngineError, backups, labels, models};
 
-/// An option that no volume can have. An engine creates each missing volume that a task mounts, and
-/// reads the options only then.
-const MUST_EXIST: &str = "hoist-must-exist";
 /// Whatever `keep` says, the backups from before a mistake stay until it may be noticed.
 const KEEP_RECENT: &str = "--keep-within=48h";
 
@@ -47,60 +45,81 @@ fn retention(backup: &BackupDefinition, state: &JobState) -> Vec<String> {
     keep.chain([KEEP_RECENT.to_owned()]).collect()
 }
 
-/// Replaces the error of a step that has ended with what it means for a backup.
-pub(super) fn explain(step: &mut Step, state: &JobState) {
-    let Some(copy) = step.copy.as_ref().filter(|_| !step.dumps) else {
-        return;
-    };
-    if step.exit_code.and_then(backups::warning).is_some() {
-        step.error = None;
-    } else if step.exit_code == Some(backups::NO_REPOSITORY) {
-        step.error = Some(format!("the repository does not exist; {}", backups::REPOSITORY_HINT));
-    } else if step.error.as_ref().is_some_and(|error| error.contains(MUST_EXIST)) {
-        if state.saved.contains_key(&copy.key) {
-            step.error = Some(format!("it no longer exists on host `{}`", copy.host));
-        } else {
-            // No replica has created it yet, as with a job before its first run.
-            (step.copy, step.error) = (None, None);
-        }
-    }
-}
-
 impl Job<'_> {
-    /// Turns the task of the job into that of a step.
+    /// Turns the task of the job into that of a step, if this is one of a backup.
     pub(super) async fn adapt_to(
         &self,
-        copy: &DataCopy,
-        dumps: bool,
+        step: &Step,
         state: &JobState,
         task: &mut models::TaskSpec,
     ) -> Result<(), EngineError> {
-        task.placement = only_on(format!("node.id == {}", copy.node));
-        let (project, container) = (self.label(labels::PROJECT), task.container_spec.get_or_insert_default());
-        let scratch = mount(
-            &backups::dump_volume(project),
-            dump::FOLDER,
-            &[(labels::SCRATCH, "dump")],
-        );
-        let mounts = container
-            .mounts
-            .insert(Vec::from_iter(copy.dump.as_ref().map(|_| scratch)));
-        if let Some(dump) = copy.dump.as_ref().filter(|_| dumps) {
-            mounts.push(mount(dump::SOCKET, dump::SOCKET, &[]));
-            container.image = self
-                .engine
-                .service(crate::NAME)
-                .await?
-                .and_then(|own| container_of(&own)?.image.clone());
-            container.command = Some(
-                [crate::NAME, dump::COMMAND, project, &dump.service, &dump.variable]
-                    .map(str::to_owned)
-                    .into(),
-            );
-            (container.secrets, container.user) = (None, Some("0:0".to_owned()));
+        let Some(copy) = step.copy.as_ref().or(step.captures.first()) else {
             return Ok(());
+        };
+        task.placement = only_on(format!("node.id == {}", copy.node));
+        let container = task.container_spec.get_or_insert_default();
+        let project = self.label(labels::PROJECT);
+        let scratch = |target| mount(&backups::dump_volume(project), target, &[(labels::SCRATCH, "dump")]);
+        let mut mounts = Vec::new();
+        if let Some(dump) = &copy.dump
+            && step.dumps
+        {
+            mounts.push(scratch(dump::FOLDER));
+            let arguments = [dump::COMMAND, project, &dump.service, &dump.variable];
+            self.run_controller(&arguments, mounts, container).await
+        } else if let Some(moment) = step.moment
+            && !step.captures.is_empty()
+        {
+            mounts.push(scratch(backups::SCRATCH));
+            let attempt = moment.attempt.to_string();
+            let mut arguments = vec![backups::CAPTURE, project, &attempt];
+            for copy in &step.captures {
+                mounts.push(self.data_mount(copy, &backups::captured_mount(&copy.name)).await?);
+                arguments.push(&copy.name);
+            }
+            self.run_controller(&arguments, mounts, container).await
+        } else {
+            if step.moment.is_some() {
+                mounts.extend([scratch(backups::SCRATCH), self.data_mount(copy, "/live/data").await?]);
+                let variables = container.env.get_or_insert_default();
+                let folder = backups::moment_folder(&copy.name);
+                variables.push(format!("HOIST_MOMENT={}/{folder}", backups::MOMENT));
+                variables.extend(copy.dump.is_some().then(|| format!("HOIST_DUMP={}", backups::SCRATCH)));
+            } else {
+                mounts.extend(copy.dump.is_some().then(|| scratch(dump::FOLDER)));
+                mounts.push(self.data_mount(copy, "/backup/data").await?);
+            }
+            container.mounts = Some(mounts);
+            self.run_restic(copy, state, container).await
         }
-        mounts.push(self.data_mount(copy).await?);
+    }
+
+    /// Runs this program in place of restic, with the engine of the host and without the repository's secrets.
+    async fn run_controller(
+        &self,
+        arguments: &[&str],
+        mut mounts: Vec<models::Mount>,
+        container: &mut models::TaskSpecContainerSpec,
+    ) -> Result<(), EngineError> {
+        mounts.push(mount(dump::SOCKET, dump::SOCKET, &[]));
+        container.mounts = Some(mounts);
+        let controller = self.engine.service(crate::NAME).await?;
+        container.image = controller.and_then(|service| container_of(&service)?.image.clone());
+        let command = [crate::NAME].into_iter().chain(arguments.iter().copied());
+        container.command = Some(command.map(str::to_owned).collect());
+        container.secrets = None;
+        container.user = Some("0:0".to_owned());
+        Ok(())
+    }
+
+    async fn run_restic(
+        &self,
+        copy: &DataCopy,
+        state: &JobState,
+        container: &mut models::TaskSpecContainerSpec,
+    ) -> Result<(), EngineError> {
+        let project = self.label(labels::PROJECT);
+        container.hostname = Some(backups::machine_name(project, &copy.node));
         let backup = self.definition.backup.clone().unwrap_or_default();
         let mut tags = vec![
             jobs::tag("project", project),
@@ -127,9 +146,9 @@ impl Job<'_> {
         Ok(())
     }
 
-    async fn data_mount(&self, copy: &DataCopy) -> Result<models::Mount, EngineError> {
+    async fn data_mount(&self, copy: &DataCopy, target: &str) -> Result<models::Mount, EngineError> {
         let services = self.engine.services(&[&self.project_filter()]).await?;
-        let mut data = mount(&copy.name, "/backup/data", &[]);
+        let mut data = mount(&copy.name, target, &[]);
         data.read_only = Some(true);
         let Some(options) = &mut data.volume_options else {
             return Ok(data);

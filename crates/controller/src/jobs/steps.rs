@@ -1,7 +1,7 @@
 //! Runs each step of a run as a Swarm service with one replica that is never restarted. Swarm's own
 //! mode for jobs would repeat a failed one.
 
-use super::{Job, backup_task};
+use super::{Job, backup_steps};
 use hoist_engine::jobs::{DataCopy, JobState, Run, Step, exit_text};
 use hoist_engine::observation::{ObservedService, ObservedTask, TaskState};
 use hoist_engine::{Credentials, EngineError, labels, models};
@@ -83,10 +83,10 @@ impl Job<'_> {
                 state.current = Some(run);
                 return Ok(());
             }
-            backup_task::explain(step, state);
-            // Without its dump, a snapshot would take the place of a good one.
-            if step.dumps && step.error.is_some() {
-                run.steps[index + 1].has_ended = true;
+            let count = run.steps.len();
+            let step = &mut run.steps[index];
+            if let Some(backup) = &self.definition.backup {
+                backup_steps::conclude(&mut run.steps, index, backup, state);
             } else if step.rejected_by.len() > rejections {
                 // Nothing has started, so another host may try.
                 let rejected_by = step.rejected_by.clone();
@@ -95,6 +95,8 @@ impl Job<'_> {
                     rejected_by,
                     ..Step::default()
                 });
+            }
+            if run.steps.len() > count {
                 // No service may exist before the state names it.
                 state.current = Some(run);
                 return Ok(());
@@ -138,9 +140,7 @@ impl Job<'_> {
 
     async fn create(&self, name: &str, step: &mut Step, state: &JobState) -> Result<(), EngineError> {
         let mut task = self.service.spec.task_template.clone().unwrap_or_default();
-        if let Some(copy) = &step.copy {
-            self.adapt_to(copy, step.dumps, state, &mut task).await?;
-        }
+        self.adapt_to(step, state, &mut task).await?;
         let constraints = task
             .placement
             .get_or_insert_default()
@@ -206,7 +206,7 @@ impl Job<'_> {
         let error = match task {
             Some(task) if !task.may_run() || is_lost => {
                 (step.has_ended, step.exit_code) = (true, task.exit_code);
-                let has_others = step.copy.is_none()
+                let has_others = self.definition.backup.is_none()
                     && self.label(labels::PINNED_TO).is_empty()
                     && nodes.iter().filter(|node| node.ready && node.active).count() > step.rejected_by.len() + 1;
                 step.rejected_by.extend(

@@ -1,29 +1,23 @@
-//! Reads the repository of `x-backup`. restic runs in containers on the hosts, with the secrets of the
-//! file, so a new pool can restore what a lost one has saved. Data reaches this machine only by `backup cp`.
+//! Runs the commands that read the [repository](crate::session::repository) of `x-backup`. Data reaches this machine
+//! only by `backup cp`.
 
 mod copying;
 mod filling;
 mod isolated;
 mod replacing;
 mod restoring;
-mod scratch;
-mod snapshots;
 mod swap;
 mod verifying;
 
 use std::sync::Arc;
 
-use serde_json::Value;
-
 pub(super) use self::filling::fill;
 pub use self::restoring::write;
-use self::scratch::Scratch;
-pub use self::snapshots::{Snapshot, SnapshotChoice, newest};
 pub use self::verifying::verify;
 #[doc(hidden)]
 pub use self::{
     copying::{SnapshotPart, copy_out},
-    replacing::{RestorePlan, replace, replace_from},
+    replacing::{ReplaceRequest, RestorePlan, replace},
     swap::RestoredCopy,
 };
 use crate::error::{DeployError, UnattendedError};
@@ -34,10 +28,11 @@ use crate::pipeline::{Command, Locking, Planned};
 use crate::pool;
 pub use crate::pool::usable_hosts;
 use crate::session::Session;
+use crate::session::repository::list_on_spare_host;
+pub use crate::session::repository::snapshots::{Snapshot, SnapshotChoice, newest};
 use crate::state::contents::Contents;
 use hoist_compose::Project;
-use hoist_engine::backups::NO_REPOSITORY;
-use hoist_engine::jobs::{self, BACKUP, JobState};
+use hoist_engine::jobs::BACKUP;
 use hoist_engine::observation::Observation;
 use hoist_plan::Plan;
 use hoist_plan::data::{self, DataSource};
@@ -118,55 +113,6 @@ async fn reading_session(project: &Arc<Project>, operator: &Operator) -> Result<
         builder,
         Contents::read(project)?,
     )
-}
-
-async fn on_spare_host(session: &Session) -> Result<(Scratch<'_>, Observation), DeployError> {
-    let observed = session.observe().await?;
-    let scratch = Scratch::on(session, &verifying::spare_host(&session.project, &observed)?)?;
-    Ok((scratch.without_lock(), observed))
-}
-
-async fn list_on_spare_host(session: &Session) -> Result<Vec<Snapshot>, DeployError> {
-    let (scratch, observed) = on_spare_host(session).await?;
-    snapshots(&scratch, &observed, &session.project).await
-}
-
-/// Lists those of `project`, which may be another one than that of the scratch's session.
-async fn snapshots(
-    scratch: &Scratch<'_>,
-    observed: &Observation,
-    project: &Project,
-) -> Result<Vec<Snapshot>, DeployError> {
-    let (action, tag) = ("list the backups", jobs::tag("project", &project.name));
-    let ended = scratch.run_script(&["hoist-list", &tag], Vec::new(), None).await?;
-    if let (NO_REPOSITORY, Some(backup)) = (ended.code, &project.backup) {
-        let state = JobState::of_backups(&observed.unattended.states, &project.name);
-        let (repository, is_expected) = (
-            backup.repository.clone(),
-            state.is_some_and(JobState::expects_repository),
-        );
-        return Err(UnattendedError::NoRepository {
-            repository,
-            is_expected,
-        }
-        .into());
-    }
-    let listed = ended.output(action)?;
-    let unreadable = |error: serde_json::Error| UnattendedError::Restic {
-        action: action.to_owned(),
-        output: error.to_string(),
-    };
-    let listed: Vec<Value> = serde_json::from_slice(&listed).map_err(unreadable)?;
-    let mut all = Vec::from_iter(
-        listed
-            .iter()
-            .filter_map(|one| Snapshot::read(one, observed.cluster.as_ref()?)),
-    );
-    all.sort_by_key(|one| one.time);
-    if project.name != scratch.context.project.name {
-        snapshots::adopt(&mut all, &project.pool.name);
-    }
-    Ok(all)
 }
 
 /// Says what the data of another environment brings along.

@@ -17,6 +17,7 @@ use hoist_base::difference::confidential::SecretValues;
 use hoist_compose::model::{FileObject, FileSource};
 use hoist_compose::{Project, Service};
 use hoist_engine::error::Logged;
+use hoist_engine::jobs::BACKUP;
 use hoist_engine::viewers::without_values;
 use hoist_engine::{ImageName, labels, observe};
 use hoist_plan::operations::revision::{
@@ -241,8 +242,8 @@ pub(super) fn differences_to_file(
 
 /// Rolls the whole project back to a revision and records the result as a new one.
 ///
-/// Restores its services with their exact images and numbers of replicas, and removes all others.
-/// Hosts stay as the current Compose file defines them.
+/// Restores its services with their exact images and numbers of replicas, and removes all others but
+/// the job of the backups. Hosts stay as the current Compose file defines them.
 ///
 /// # Errors
 ///
@@ -316,6 +317,10 @@ async fn former(
     let revision = find(project, &revisions, number)?;
     let mut former = revisions::load(project, revision)?;
     former.disabled.extend(revision.services_of_other_files(&revisions));
+    // The data does not go back, so its backups continue as they are.
+    if !former.services.contains_key(BACKUP) {
+        former.disabled.push(BACKUP.to_owned());
+    }
     let mut contents = Contents::default();
     if let Some(manager) = &pool.engines.manager {
         // Verify the configs of the revision, because someone may have replaced one.

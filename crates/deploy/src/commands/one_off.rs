@@ -5,11 +5,11 @@ use std::sync::Arc;
 use super::attach::{AttachedProcess, is_removed_at_exit};
 use crate::error::{DeployError, StepError};
 use crate::step_context::StepContext;
+pub use crate::steps::one_off::slug;
 use crate::steps::{container_files, hooks, networks};
 use hoist_bootstrap::Tunnel;
 use hoist_engine::containers::ExitCondition;
 use hoist_engine::{Engine, models};
-use hoist_plan::{OneOff, digest};
 
 /// A created container that is not a replica.
 pub struct OneOffContainer {
@@ -21,24 +21,6 @@ pub struct OneOffContainer {
     pub(super) has_hooks: bool,
     /// Connections to the engines, kept open while the container is followed.
     pub(super) _tunnels: Vec<Arc<Tunnel>>,
-}
-
-/// Returns hexadecimal digits that no other one-off container has.
-pub fn slug() -> String {
-    digest::of(&(std::process::id(), jiff::Timestamp::now().to_string()))
-}
-
-/// Returns a one-off container for Hoist's own use. It stays when it ends, so that its log can be read.
-pub(super) fn unattended(service: &str) -> OneOff {
-    OneOff {
-        service: service.to_owned(),
-        slug: slug(),
-        name: None,
-        hosts: Vec::new(),
-        use_aliases: false,
-        remove: false,
-        attached: false,
-    }
 }
 
 impl OneOffContainer {

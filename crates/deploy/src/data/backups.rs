@@ -32,7 +32,8 @@ pub(crate) async fn before(plan: &Plan, context: &StepContext, observed: &Observ
     if takes_data && !plan.steps.iter().any(ends_backups) {
         await_run(context, observed).await?;
     }
-    if !plan.starting_empty.is_empty() {
+    let has_state = JobState::of_backups(&observed.unattended.states, &context.project.name).is_some();
+    if has_state && !plan.starting_empty.is_empty() {
         let begin = |state: &mut JobState| plan.starting_empty.iter().for_each(|key| state.begin_generation(key));
         context
             .manager()?

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::planner::{Change, Observes, Sequence};
 use super::volume_changes::VolumeChanges;
-use super::{Planned, Run, address, dns_records, environments, monitored, port_rules};
+use super::{Planned, Run, address, dns_records, environments, former_backups, monitored, port_rules};
 use crate::error::DeployError;
 use crate::session::Session;
 use crate::state::paused_for_save;
@@ -129,6 +129,7 @@ impl<'a> Run<'a> {
         let checking = session.check(observed, std::mem::take(&mut planned.plan));
         planned.plan = self.operator.events.phase("check", checking).await?;
         if let Some(intent) = self.description.intent {
+            former_backups::check(session, observed, intent, &planned.plan).await?;
             let stale = session.stale_images(intent, observed, &planned.plan).await;
             planned.plan.notes.extend(stale);
             planned.plan.notes.extend(session.unknown_origins(observed).await);

@@ -22,7 +22,7 @@ pub(crate) const WITH_ORIGINS: u32 = 7;
 /// rules, and could add no host until then.
 pub(crate) const WITH_CLOSED_PORTS: u32 = 10;
 /// The newest format that this version reads and writes.
-const KNOWN: u32 = hoist_engine::previews::FORMAT;
+const KNOWN: u32 = hoist_engine::backups::WITH_MOMENTS;
 
 /// Keeps older versions from changing the pool. They would remove its controller or certificates.
 pub(crate) async fn raise(manager: &Engine, format: u32) -> Result<(), EngineError> {

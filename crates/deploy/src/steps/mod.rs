@@ -17,6 +17,7 @@ pub mod images;
 pub(crate) mod ingress;
 pub(crate) mod networks;
 pub(crate) mod object_ids;
+pub(crate) mod one_off;
 mod pre_start;
 pub(crate) mod previous_containers;
 pub(crate) mod previous_version;

@@ -1,13 +1,33 @@
 //! Defines what a pool remembers of a project's backups, also after `down`, and the exit codes of
-//! `provision/backup.sh`.
+//! their steps.
+
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::acme::digest;
 use super::jobs::{BACKUP, JobState, Run};
 
 /// The storage format of a pool with backups: their state has [`Generation`]s, and outlives the job.
 pub const WITH_GENERATIONS: u32 = 5;
+/// The storage format of a pool whose backups hold one moment. An older controller would copy files while they change.
+pub const WITH_MOMENTS: u32 = 13;
 
+/// The first argument of the controller's program in the step that fixes a moment.
+pub const CAPTURE: &str = "capture";
+/// Where the steps of a moment have the [`dump_volume`].
+pub const SCRATCH: &str = "/scratch";
+/// The folder in it with a [`moment_folder`] for each volume.
+pub const MOMENT: &str = "/scratch/moment";
+/// How often a backup tries to save data as it is at one moment.
+pub const ATTEMPTS: u32 = 3;
+/// The time after which paused writers continue in any case.
+pub const PAUSE_LIMIT: Duration = Duration::from_secs(60);
+
+/// The exit code if the data has changed while it was read.
+pub const CHANGED: i64 = 95;
+/// The exit code if a pause has reached [`PAUSE_LIMIT`].
+pub const PAUSE_TOO_LONG: i64 = 96;
 /// The exit code if there is no repository.
 pub const NO_REPOSITORY: i64 = 10;
 /// What to do if a repository is gone.
@@ -35,9 +55,25 @@ pub fn warning(code: i64) -> Option<&'static str> {
     }
 }
 
-/// Returns the name of the volume that passes a project's dumps on to restic.
+/// Returns the name of the volume that passes a project's dumps and copies on to restic.
 pub fn dump_volume(project: &str) -> String {
     format!("hoist-dump-{project}")
+}
+
+/// Returns the hostname of the steps on a node. They never overlap, and by this name restic knows at once that a
+/// lock is that of a killed one.
+pub fn machine_name(project: &str, node: &str) -> String {
+    format!("{node}-{}", digest(project))
+}
+
+/// Returns the name of the folder in [`MOMENT`] for a volume or path.
+pub fn moment_folder(name: &str) -> String {
+    digest(name)
+}
+
+/// Returns where the step [`CAPTURE`] has a volume or path.
+pub fn captured_mount(name: &str) -> String {
+    format!("/live/{}", moment_folder(name))
 }
 
 impl Run {

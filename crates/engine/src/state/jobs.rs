@@ -1,6 +1,6 @@
 //! Defines what a cluster stores for jobs and backups, in storage format 3. Format 4 adds
-//! [`Definition::concurrency`], and format 5 [`JobState::generations`]. All times
-//! are seconds since 1970.
+//! [`Definition::concurrency`], format 5 [`JobState::generations`], and format 13 [`BackupDefinition::pause`].
+//! All times are seconds since 1970.
 //!
 //! | object | label | written by |
 //! |---|---|---|
@@ -70,6 +70,9 @@ pub struct BackupDefinition {
     pub skipped: BTreeSet<String>,
     /// The commands that come first.
     pub dumps: Vec<Dump>,
+    /// Whether files are saved as they are at one [`Moment`]. The script of an earlier format cannot do that.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub pause: bool,
 }
 
 /// A command that runs in a container of a service before its data is copied.
@@ -154,8 +157,14 @@ pub struct Run {
 pub struct Step {
     /// In a backup: the data that it is for.
     pub copy: Option<DataCopy>,
-    /// Whether it writes the dump that the next step saves.
+    /// Whether it writes the dump that a later step saves.
     pub dumps: bool,
+    /// In place of `copy`: the data whose moment it fixes for later steps.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub captures: Vec<DataCopy>,
+    /// The same in all steps for that data.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub moment: Option<Moment>,
     /// The ids of the nodes that have rejected it, for example because they lack its image.
     pub rejected_by: Vec<String>,
     /// When its service was created.
@@ -170,6 +179,15 @@ pub struct Step {
     pub error: Option<String>,
     /// Whether the next step may start.
     pub has_ended: bool,
+}
+
+/// One attempt to save volumes that belong together as they are at one instant.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Moment {
+    /// The position of the step with [`Step::captures`] in its run.
+    pub capture: usize,
+    /// From 1.
+    pub attempt: u32,
 }
 
 /// A volume or path on one host.

@@ -51,11 +51,9 @@ fn dumps(backup: &BackupDefinition, service: &str) -> bool {
 
 /// Adds a volume or path to [`Plan::starting_empty`], also if the file has no backups at present.
 pub fn start_empty(plan: &mut Plan, project: &Project, observed: &Observation, key: &str) {
-    let Some(state) = JobState::of_backups(&observed.unattended.states, &project.name) else {
-        return;
-    };
+    let state = JobState::of_backups(&observed.unattended.states, &project.name);
     if plan.starting_empty.insert(key.to_owned())
-        && let saved @ Some(_) = state.ever_saved(key)
+        && let saved @ Some(_) = state.and_then(|state| state.ever_saved(key))
     {
         plan.notes.push(Note::of(format!(
             "volume `{key}` starts empty, although {}; `hoist backup ls` shows the snapshots, which stay",
@@ -89,6 +87,12 @@ pub(crate) fn add(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
             None,
         );
     }
+}
+
+/// Returns whether `--start-empty` with this word names new data, of which the repository may have backups.
+pub(crate) fn names_new_data(builder: &PlanBuilder<'_>, word: &str) -> bool {
+    let sources = super::sources(builder.project());
+    (sources.iter()).any(|source| source.is_called(word) && is_new(builder, source))
 }
 
 fn is_new(builder: &PlanBuilder<'_>, source: &DataSource) -> bool {

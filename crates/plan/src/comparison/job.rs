@@ -17,6 +17,7 @@ const RULES: &[FieldRule] = &[
     set("backup.remote", "remote"),
     set("backup.skipped", "skipped"),
     value("backup.dumps", "dumps"),
+    value("backup.pause", "pause"),
 ];
 
 pub(crate) fn differences(running: Option<&String>, planned: Option<&String>) -> Vec<Difference> {

@@ -143,7 +143,8 @@ fn note_given_up(builder: &mut PlanBuilder<'_>) {
     for word in builder.intent().up().iter().flat_map(|options| &options.start_empty) {
         let mut volumes = project.volumes.iter();
         let is_in_cloud = volumes.any(|(key, own)| own.cinder.is_some() && [key, &own.name].contains(&word));
-        if !is_in_cloud && !builder.pins().given_up.keys().any(|source| source.is_called(word)) {
+        let is_new = crate::backups::continuity::names_new_data(builder, word);
+        if !is_in_cloud && !is_new && !builder.pins().given_up.keys().any(|source| source.is_called(word)) {
             let message = format!("`--start-empty {word}` has no effect: no such volume is lost");
             builder.note(message, None);
         }

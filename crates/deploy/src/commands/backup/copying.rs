@@ -9,10 +9,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use super::{SnapshotChoice, named_source, on_spare_host, reading_session, snapshots};
+use super::{SnapshotChoice, named_source, reading_session};
 use crate::commands::save_file::file;
 use crate::error::{DeployError, UnattendedError};
 use crate::operator::Operator;
+use crate::session::repository::{on_spare_host, snapshots};
 use hoist_compose::Project;
 use hoist_engine::archive::ChunkReader;
 use hoist_engine::{cp_paths::in_container, unpack::CopyTarget};
@@ -63,7 +64,7 @@ pub async fn copy_out(
     let (chosen, warnings) = choice.among(&all, &[&key])?;
     warnings.into_iter().for_each(|own| operator.events.emit(own));
     let [snapshot] = chosen[..] else {
-        return Err(super::snapshots::unclear(&key, &chosen).into());
+        return Err(snapshots::unclear(&key, &chosen).into());
     };
     let ((sender, queue), unfinished) = (mpsc::channel(4), folder.path().join("copy"));
     let (top, root) = (PathBuf::from(&path[1..]), unfinished.clone());

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use super::scratch::Scratch;
-use super::{newest, note_source, snapshots, write};
+use super::{newest, note_source, write};
 use crate::error::{DeployError, UnattendedError};
 use crate::lock::held::Held;
 use crate::session::Session;
+use crate::session::repository::scratch::Scratch;
+use crate::session::repository::snapshots;
 use hoist_compose::Project;
 use hoist_engine::data_records::DataRecord;
 use hoist_plan::backups;

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::scratch::{Scratch, Tail, mount};
 use crate::error::{DeployError, UnattendedError};
+use crate::session::repository::scratch::{Scratch, Tail, mount};
 use crate::steps::containers::has_ended;
 use crate::wait::failure_log;
 use hoist_compose::Service;

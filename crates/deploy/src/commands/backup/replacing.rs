@@ -12,80 +12,128 @@ use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 
 use super::isolated::{IfUnwritten, Places};
-use super::scratch::between_cleanups;
 use super::swap::{RestoredCopy, Swap, SwapState};
-use super::{SnapshotChoice, check_file, named_source, note_source, on_spare_host, snapshots};
+use super::{SnapshotChoice, check_file, named_source, note_source};
 use crate::commands::lifecycle::Targets;
 use crate::data::{self, paths};
-use crate::error::{DeployError, UnattendedError};
+use crate::error::{DeployError, LocatedError, UnattendedError};
 use crate::operator::Operator;
 use crate::pipeline::planner::{Description, Planner, Planning};
 use crate::pipeline::{self, Command, Planned};
 use crate::session::Session;
+use crate::session::repository::scratch::between_cleanups;
+use crate::session::repository::{on_spare_host, open_or_create, snapshots};
 use crate::step_context::engine_of;
 use hoist_compose::Project;
 use hoist_engine::{Observation, labels};
-use hoist_plan::Plan;
 use hoist_plan::backups::replacement::{self, Affected};
 use hoist_plan::backups::with_repository_of;
 use hoist_plan::data::DataSource;
+use hoist_plan::hazard::{Acceptance, Hazard};
+use hoist_plan::{Plan, shell};
 
 /// What a restore does.
 #[derive(Debug, Default)]
 pub struct RestorePlan {
     pub copies: Vec<RestoredCopy>,
     pub services: Affected,
-    /// The project has no repository for the replaced data.
+    /// No snapshot gets the replaced data.
     pub deletes_replaced: bool,
+}
+
+/// What an operator asks to replace.
+pub struct ReplaceRequest<'a> {
+    /// Volumes or paths, by key or name.
+    pub volumes: &'a [String],
+    pub choice: &'a SnapshotChoice,
+    /// Another environment with the snapshots, which is only read.
+    pub from: Option<&'a Project>,
+    /// `--delete-replaced`
+    pub deletes_replaced: bool,
+}
+
+impl ReplaceRequest<'_> {
+    fn origin(&self) -> String {
+        let name = self
+            .from
+            .map(|source| source.environment.name.as_deref().unwrap_or("production"));
+        name.map(|name| format!(" --from {name}")).unwrap_or_default()
+    }
+
+    /// Returns the hazard of a project without a repository for the replaced data.
+    fn loss(&self, project: &Project) -> Hazard {
+        let volumes: Vec<_> = self.volumes.iter().map(|word| shell::word(word)).collect();
+        let mut command = format!("hoist backup restore {} --replace{}", volumes.join(" "), self.origin());
+        command.extend(self.choice.at.map(|time| format!(" --at {time:.0}")));
+        command.extend(
+            self.choice
+                .ids
+                .iter()
+                .map(|id| format!(" --snapshot {}", shell::word(id))),
+        );
+        let remedy = if project.environment.preview.is_some() {
+            "a preview has no backups, so copy what you need with `hoist cp` first"
+        } else {
+            "give the project an `x-backup`, whose repository then keeps that data"
+        };
+        Hazard {
+            path: "volumes".to_owned(),
+            harm: format!(
+                "project `{}` has no `x-backup`, so the replaced data would be deleted",
+                project.name
+            ),
+            remedy: remedy.to_owned(),
+            acceptance: Some(Acceptance::Option {
+                purpose: "to delete it".to_owned(),
+                command: format!("{command} --delete-replaced"),
+            }),
+        }
+    }
 }
 
 /// Replaces the data of some volumes or paths, and waits for their services. A dry run only plans it.
 ///
 /// # Errors
 ///
-/// Before the swap, a failure leaves the data and the services as they are.
+/// Before the swap, a failure leaves the data and the services as they are. It also fails if production is to get the
+/// data of another environment, and nobody can be asked.
 pub async fn replace(
-    project: &Arc<Project>,
-    operator: &Operator,
-    volumes: &[String],
-    choice: &SnapshotChoice,
-    is_dry_run: bool,
-) -> Result<RestorePlan, DeployError> {
-    Box::pin(replace_from(project, None, operator, volumes, choice, is_dry_run)).await
-}
-
-/// Does the same as [`replace`] with the snapshots of another environment, which it only reads.
-///
-/// # Errors
-///
-/// Also if production is to get such data, and nobody can be asked.
-pub async fn replace_from(
     own: &Arc<Project>,
-    from: Option<&Project>,
     operator: &Operator,
-    volumes: &[String],
-    choice: &SnapshotChoice,
+    request: &ReplaceRequest<'_>,
     is_dry_run: bool,
 ) -> Result<RestorePlan, DeployError> {
+    let ReplaceRequest {
+        volumes,
+        choice,
+        from,
+        deletes_replaced,
+    } = *request;
     from.map_or(Ok(()), check_file)?;
     let project = &from.map_or_else(|| Arc::clone(own), |source| Arc::new(with_repository_of(own, source)));
     let sources = volumes
         .iter()
         .map(|word| named_source(project, word))
         .collect::<Result<_, _>>()?;
+    if own.backup.is_none() && !deletes_replaced {
+        return Err(LocatedError::all(own, vec![request.loss(own).into()]));
+    }
     let planner = Replacing {
         sources,
         choice,
         own,
         from,
+        deletes_replaced,
     };
     if is_dry_run {
         return Ok(pipeline::dry_run(project, operator, &planner).await?.sequence);
     }
-    let origin = String::from_iter(
-        from.map(|source| format!(" --from {}", source.environment.name.as_deref().unwrap_or("production"))),
+    let loss = if deletes_replaced { " --delete-replaced" } else { "" };
+    let words = format!(
+        "backup restore --replace {}{}{loss}",
+        volumes.join(" "),
+        request.origin()
     );
-    let words = format!("backup restore --replace {}{origin}", volumes.join(" "));
     let command = Command::new(project, operator, Some("backup restore"), &words);
     command.change(&planner).await.map(|()| RestorePlan::default())
 }
@@ -96,6 +144,7 @@ struct Replacing<'a> {
     /// The project with its own repository, if it has one. That of the session reads the one of `from`.
     own: &'a Arc<Project>,
     from: Option<&'a Project>,
+    deletes_replaced: bool,
 }
 
 impl Planner for Replacing<'_> {
@@ -119,13 +168,15 @@ impl Planner for Replacing<'_> {
                     .await?;
             }
             Ok(planned.run_by(move |_, planned| async move {
-                let keeper = self
-                    .own
-                    .backup
-                    .as_ref()
-                    .map(|_| session.of_variant(self.own))
-                    .transpose()?;
+                let keeper = if self.deletes_replaced {
+                    None
+                } else {
+                    Some(session.of_variant(self.own)?)
+                };
                 data::backups::await_run(&session.step_context(), observed).await?;
+                if let (Some(keeper), Some(_)) = (&keeper, self.from) {
+                    Box::pin(open_or_create(keeper)).await?;
+                }
                 between_cleanups(session, Box::pin(run(session, keeper.as_ref(), &planned))).await?;
                 self.from.iter().for_each(|source| note_source(session, source));
                 Ok(planned.copies.len())
@@ -157,12 +208,7 @@ impl Replacing<'_> {
                 hint: "run the command on a terminal; to fill an environment, put `--env NAME` before it".to_owned(),
             });
         }
-        let lost = self
-            .own
-            .backup
-            .is_none()
-            .then(|| format!("project `{name}` has no `x-backup`, so its replaced data is deleted"));
-        Ok(taken.into_iter().chain(lost).collect())
+        Ok(taken.into_iter().collect())
     }
 
     async fn planned(&self, session: &Session, observed: &Observation) -> Result<Planned<RestorePlan>, DeployError> {
@@ -213,7 +259,7 @@ impl Replacing<'_> {
             RestorePlan {
                 copies,
                 services,
-                deletes_replaced: self.own.backup.is_none(),
+                deletes_replaced: self.deletes_replaced,
             },
         );
         let Affected {

@@ -2,10 +2,10 @@
 
 use super::Snapshot;
 use super::isolated::{IfUnwritten, PendingLoad, Places};
-use super::scratch::{Scratch, interruptibly, mount};
 use crate::data::paths;
 use crate::error::DeployError;
 use crate::session::Session;
+use crate::session::repository::scratch::{Scratch, interruptibly, mount};
 use crate::steps::bind_copies::saved_copy;
 use hoist_engine::EngineError;
 use hoist_engine::error::unless_missing;

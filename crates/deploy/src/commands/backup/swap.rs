@@ -5,9 +5,9 @@ mod tests;
 
 use super::Snapshot;
 use super::isolated::PendingLoad;
-use super::scratch::{Scratch, Tail, mount};
 use crate::error::{DeployError, UnattendedError};
 use crate::session::Session;
+use crate::session::repository::scratch::{Scratch, Tail, mount};
 use hoist_compose::Service;
 use hoist_engine::jobs::{self, BACKUP};
 use hoist_engine::models;

@@ -4,19 +4,18 @@
 use std::sync::Arc;
 
 use super::isolated::{IfUnwritten, Places};
-use super::scratch::{Scratch, interruptibly};
-use super::{Access, Snapshot, check_file, newest, snapshots};
-use crate::commands::manage_hosts::no_hosts;
+use super::{Access, Snapshot, check_file, newest};
 use crate::data::backups::await_run;
 use crate::error::{DeployError, LocatedError};
 use crate::lock::{self, Lock};
 use crate::operator::Operator;
 use crate::pipeline::{Command, Locking};
+use crate::session::repository::scratch::{Scratch, interruptibly};
+use crate::session::repository::{snapshots, spare_host};
 use hoist_compose::Project;
 use hoist_engine::jobs::VERIFY;
 use hoist_engine::{Observation, models};
 use hoist_plan::backups::{self, isolation};
-use hoist_plan::placement;
 
 /// Returns the snapshots on which the services have started.
 ///
@@ -33,27 +32,6 @@ pub async fn verify(project: &Arc<Project>, operator: &Operator) -> Result<Vec<S
         interruptibly(&session, run(&scratch, &observed)).await
     };
     Box::pin(lock::while_holding(&project.name, operator, VERIFY, work)).await
-}
-
-/// Returns a host that the most services with data may use. Its disk should not be the one of that data.
-pub(super) fn spare_host(project: &Project, observed: &Observation) -> Result<String, DeployError> {
-    let services = isolation::to_verify(project).unwrap_or_default();
-    let usable = observed
-        .nodes()
-        .iter()
-        .filter(|node| node.ready && observed.images.contains_key(node.host_name()));
-    let best = usable.min_by_key(|node| {
-        let excluded = services
-            .iter()
-            .filter(|service| placement::broken(&service.deploy.constraints, node).is_some());
-        let held = observed
-            .data_records
-            .iter()
-            .filter(|record| record.holders.contains_key(node.host_name()));
-        (!node.active, excluded.count(), held.count(), node.host_name())
-    });
-    best.map(|node| node.host_name().to_owned())
-        .ok_or_else(|| no_hosts(project))
 }
 
 /// Warns of snapshots that restore, but may lack data.
@@ -77,12 +55,6 @@ async fn run(scratch: &Scratch<'_>, observed: &Observation) -> Result<Vec<Snapsh
     let (session, project) = (scratch.session, &*scratch.session.project);
     // A backup that began before the lock may delete what is being read.
     await_run(&scratch.context, observed).await?;
-    for service in project.services.values() {
-        if let Some(text) = backups::unsaved_of_image(service, observed) {
-            let message = format!("service `{}` {text}", service.name);
-            session.operator.events.warn(message);
-        }
-    }
     let (all, mut chosen) = (
         snapshots(scratch, observed, &scratch.session.project).await?,
         Vec::new(),

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use futures_util::future::LocalBoxFuture;
 
 use crate::commands::jobs::ScheduledJob;
-use crate::commands::one_off;
 use crate::error::{DeployError, LocatedError, UnattendedError};
 use crate::operator::Operator;
+use crate::steps::one_off;
 use hoist_compose::{Project, Service};
 use hoist_engine::jobs::exit_text;
 use hoist_plan::resources::images::ImageOptions;

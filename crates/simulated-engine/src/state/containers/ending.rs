@@ -7,13 +7,14 @@ use jiff::SignedDuration;
 /// Returns the exit code of a command that ends by itself; `None` if it runs until it is stopped.
 ///
 /// These commands end: `true`, `false`, `echo`, `printf`, `test`, and a shell whose script ends with
-/// one of them or with `exit`.
+/// one of them or with `exit`. A list of backups finds no repository.
 pub(super) fn exit_code<'a>(command: impl IntoIterator<Item = &'a str>) -> Option<i64> {
     let words: Vec<&str> = command.into_iter().collect();
     let program = words
         .first()
         .map(|path| Path::new(path).file_name().unwrap_or_default())?;
     match (program.to_str()?, words.as_slice()) {
+        ("sh", [.., "hoist-list", _]) => Some(10),
         ("true" | "echo" | "printf" | "test", _) => Some(0),
         ("false", _) => Some(1),
         ("exit", [_, code, ..]) => Some(code.parse().unwrap_or(2)),

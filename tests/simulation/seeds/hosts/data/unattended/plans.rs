@@ -145,20 +145,20 @@ fn saved_pool_gets_its_jobs_and_backups_back() {
 }
 
 #[test]
-fn rollback_to_a_revision_without_backups_says_so() {
+fn rollback_to_a_revision_without_backups_keeps_them() {
     deployed(1, DB, "", async |lab| {
         lab.write(DB, BACKUP);
         assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
-        assert_eq!(lab.stored().await.2, "5");
-        let planning = lab.session.command("rollback", async |operator| {
-            let notes = history::planned(&lab.project, operator, 1).await?.notes;
-            assert!(
-                notes.iter().any(|own| own.message.starts_with("the backups end")),
-                "{notes:?}"
-            );
-            Ok(())
+        assert_eq!(lab.stored().await.2, "13");
+        let rollback = lab.session.command("rollback", async |operator| {
+            history::roll_back_to(Arc::clone(&lab.project), operator, 1).await
         });
-        assert_eq!(planning.await, Ending::Succeeded);
+        assert_eq!(rollback.await, Ending::Succeeded);
+        assert!(
+            lab.objects()
+                .await
+                .starts_with("hoist-controller shop_db shop_hoist-backup [")
+        );
     });
 }
 

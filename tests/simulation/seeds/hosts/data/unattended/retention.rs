@@ -18,7 +18,8 @@ use crate::seeds::hosts::scenarios::run_command;
 
 const SERVICES: &str = "db: {<<: *all, volumes: ['data:/two']}";
 const SETTINGS: &str = "secrets: {key: {file: /etc/passwd}}
-x-backup: {repository: 's3:store.test/shop', password: key, schedule: '* * * * *', keep: {last: 1}}";
+x-backup: {repository: 's3:store.test/shop', password: key, schedule: '* * * * *', keep: {last: 1},
+  pause: false}";
 
 /// Replays the backups as restic would if days lay between them. Returns how many generations of data
 /// have a snapshot.

@@ -6,12 +6,11 @@ use std::collections::HashMap;
 use bytes::Bytes;
 use tokio::sync::mpsc;
 
-use crate::commands::one_off;
 use crate::error::{DeployError, LocatedError, UnattendedError};
 use crate::session::Session;
 use crate::step_context::StepContext;
 use crate::steps::container_files::remove_with_volumes;
-use crate::steps::{containers, execute};
+use crate::steps::{containers, execute, one_off};
 use hoist_compose::Service;
 use hoist_engine::containers::ExitCondition;
 use hoist_engine::jobs::BACKUP;
@@ -23,7 +22,7 @@ use hoist_plan::{Intent, UpOptions, data, digest};
 /// The most bytes of output that an error shows.
 const TAIL: usize = 1500;
 
-pub(super) struct Scratch<'a> {
+pub(crate) struct Scratch<'a> {
     pub session: &'a Session,
     pub context: StepContext,
     pub engine: Engine,
@@ -33,15 +32,15 @@ pub(super) struct Scratch<'a> {
 
 /// The end of the output of a command.
 #[derive(Default)]
-pub(super) struct Tail(Vec<u8>);
+pub(crate) struct Tail(Vec<u8>);
 
 impl Tail {
-    pub(super) fn push(&mut self, bytes: &[u8]) {
+    pub(crate) fn push(&mut self, bytes: &[u8]) {
         self.0.extend(bytes);
         self.0.drain(..self.0.len().saturating_sub(TAIL));
     }
 
-    pub(super) fn lines(&self) -> Vec<String> {
+    pub(crate) fn lines(&self) -> Vec<String> {
         let text = String::from_utf8_lossy(&self.0);
         text.lines()
             .filter(|line| !line.is_empty())
@@ -51,7 +50,7 @@ impl Tail {
 }
 
 /// The result of `provision/backup.sh`.
-pub(super) struct EndedScript {
+pub(crate) struct EndedScript {
     pub code: i64,
     printed: Vec<u8>,
     errors: Tail,
@@ -59,7 +58,7 @@ pub(super) struct EndedScript {
 
 impl EndedScript {
     /// Returns what the script has printed, if it has succeeded.
-    pub(super) fn output(self, action: &str) -> Result<Vec<u8>, DeployError> {
+    pub(crate) fn output(self, action: &str) -> Result<Vec<u8>, DeployError> {
         if self.code == 0 {
             return Ok(self.printed);
         }
@@ -69,7 +68,7 @@ impl EndedScript {
 }
 
 /// Returns the mount of a volume or of a path.
-pub(super) fn mount(source: &str, target: &str) -> models::Mount {
+pub(crate) fn mount(source: &str, target: &str) -> models::Mount {
     models::Mount {
         typ: Some(if data::is_path(source) {
             models::MountType::BIND
@@ -83,7 +82,7 @@ pub(super) fn mount(source: &str, target: &str) -> models::Mount {
 }
 
 /// Does the same as [`between_cleanups`] until the operator interrupts.
-pub(super) async fn interruptibly<T>(
+pub(crate) async fn interruptibly<T>(
     session: &Session,
     work: impl Future<Output = Result<T, DeployError>>,
 ) -> Result<T, DeployError> {
@@ -93,7 +92,7 @@ pub(super) async fn interruptibly<T>(
 
 /// Runs `work` on hosts without scratch objects of the project, and leaves them so. The caller must
 /// hold its lock.
-pub(super) async fn between_cleanups<T>(
+pub(crate) async fn between_cleanups<T>(
     session: &Session,
     work: impl Future<Output = Result<T, DeployError>>,
 ) -> Result<T, DeployError> {
@@ -116,7 +115,7 @@ pub(super) async fn between_cleanups<T>(
 }
 
 impl<'a> Scratch<'a> {
-    pub(super) fn on(session: &'a Session, host: &str) -> Result<Self, EngineError> {
+    pub(crate) fn on(session: &'a Session, host: &str) -> Result<Self, EngineError> {
         let (context, purpose) = (session.step_context(), format!("restore-{}", session.project.name));
         Ok(Scratch {
             engine: context.engine(host)?.clone(),
@@ -127,28 +126,28 @@ impl<'a> Scratch<'a> {
     }
 
     /// Keeps the holder of the lock from removing the containers.
-    pub(super) fn without_lock(self) -> Self {
+    pub(crate) fn without_lock(self) -> Self {
         Scratch {
             purpose: "list".to_owned(),
             ..self
         }
     }
 
-    pub(super) fn labels(&self) -> HashMap<String, String> {
+    pub(crate) fn labels(&self) -> HashMap<String, String> {
         [(labels::SCRATCH.to_owned(), self.purpose.clone())].into()
     }
 
     /// Returns the name of a volume or network.
-    pub(super) fn name(&self, key: &str) -> String {
+    pub(crate) fn name(&self, key: &str) -> String {
         format!("hoist-scratch-{:.12}", digest::of(&(&self.purpose, key)))
     }
 
-    pub(super) fn folder(&self) -> String {
+    pub(crate) fn folder(&self) -> String {
         format!("/var/lib/{}", self.name(""))
     }
 
     /// Creates a volume. It only shows `folder`, which stays when the volume is removed.
-    pub(super) async fn volume(&self, key: &str, folder: Option<&str>) -> Result<String, EngineError> {
+    pub(crate) async fn volume(&self, key: &str, folder: Option<&str>) -> Result<String, EngineError> {
         let options = folder.map(|folder| [("type", "none"), ("o", "bind"), ("device", folder)]);
         let (name, labels) = (Some(self.name(key)), Some(self.labels()));
         self.engine
@@ -181,7 +180,7 @@ impl<'a> Scratch<'a> {
 
     /// Creates a container of a service [in isolation](isolation::alone), with more mounts and on a
     /// network of this host. Returns its id.
-    pub(super) async fn create(
+    pub(crate) async fn create(
         &self,
         service: &Service,
         mounts: Vec<models::Mount>,
@@ -231,7 +230,7 @@ impl<'a> Scratch<'a> {
     }
 
     /// Runs `provision/backup.sh` to its end, and returns what it prints.
-    pub(super) async fn restic(
+    pub(crate) async fn restic(
         &self,
         action: &str,
         words: &[&str],
@@ -242,7 +241,7 @@ impl<'a> Scratch<'a> {
 
     /// Does the same as [`Self::restic`] for a caller that knows more exit codes. With a `reader`, sends what it
     /// prints there.
-    pub(super) async fn run_script(
+    pub(crate) async fn run_script(
         &self,
         words: &[&str],
         mounts: Vec<models::Mount>,

@@ -31,15 +31,15 @@ pub struct Snapshot {
     pub generation: u64,
     /// Whether it has data that a restore has replaced. Only its id chooses it.
     pub is_replaced: bool,
-    pub(super) is_file: bool,
-    pub(super) is_one_of_several: bool,
+    pub(crate) is_file: bool,
+    pub(crate) is_one_of_several: bool,
     cluster: Option<String>,
     /// Whether its tags name this cluster or one of its nodes.
     is_own: bool,
 }
 
 impl Snapshot {
-    pub(super) fn read(listed: &Value, own: &Cluster) -> Option<Snapshot> {
+    pub(crate) fn read(listed: &Value, own: &Cluster) -> Option<Snapshot> {
         let tags: Vec<String> = serde_json::from_value(listed["tags"].clone()).ok()?;
         if tags.iter().any(|tag| tag == "partial") {
             return None;
@@ -70,7 +70,7 @@ impl Snapshot {
     }
 
     /// Returns the snapshot of this copy that its pool has made before. `all`: the oldest first.
-    pub(super) fn previous<'a>(&self, all: &'a [Snapshot]) -> Option<&'a Snapshot> {
+    pub(crate) fn previous<'a>(&self, all: &'a [Snapshot]) -> Option<&'a Snapshot> {
         self.earlier(all).find(|one| one.cluster == self.cluster)
     }
 
@@ -99,7 +99,7 @@ impl Snapshot {
     }
 
     /// Returns a warning if the operator may expect this pool's data.
-    pub(super) fn foreign_warning(&self) -> Option<Event> {
+    pub(crate) fn foreign_warning(&self) -> Option<Event> {
         self.is_foreign().then(|| Event::Warning {
             message: format!(
                 "this pool has no backup of volume `{}`, so Hoist uses {self}",
@@ -121,7 +121,7 @@ impl fmt::Display for Snapshot {
 
 /// Lets the snapshots of another project count as they would on its own pool: the last cluster with that pool's name,
 /// unless this one has some. `all`: the oldest first.
-pub(super) fn adopt(all: &mut [Snapshot], pool: &str) {
+pub(crate) fn adopt(all: &mut [Snapshot], pool: &str) {
     let last = all
         .iter()
         .rfind(|one| one.pool.as_deref() == Some(pool) && all.iter().all(|any| !any.is_own));
@@ -131,7 +131,7 @@ pub(super) fn adopt(all: &mut [Snapshot], pool: &str) {
     }
 }
 
-pub(super) fn unclear(volume: &str, choices: &[&Snapshot]) -> UnattendedError {
+pub(crate) fn unclear(volume: &str, choices: &[&Snapshot]) -> UnattendedError {
     UnattendedError::UnclearSnapshot {
         volume: volume.to_owned(),
         choices: choices.iter().map(ToString::to_string).collect(),
