@@ -37,9 +37,9 @@ configs:
       fi
       for mode in delete wal; do
         while sleep 0.01; do
-          echo 'pragma mmap_size = 99999999; begin; update t set n = n + 1 where id = abs(random()) % 20000;'
+          echo 'pragma mmap_size = 99999999; begin; update t set n = n + 1 where id = (select abs(random()) % 20000);'
           echo 'update t set n = n - 1 where id = 0; commit;'
-        done | sed 's/abs(random()) % 20000/(select &)/' | sqlite3 /log/$$mode.db >/dev/null &
+        done | sqlite3 /log/$$mode.db >/dev/null &
       done
       touch /tmp/writes
       pgbench --no-vacuum --rate 200 --time 9999"#;
@@ -118,6 +118,7 @@ services:
     command: sh -c 'while sleep 0.1; do [ ! -e /data/busy ] || touch /data/busy; done'
     init: true
     volumes: ['data:/data']
+    healthcheck: {test: 'true', interval: 20s}
 volumes: {data: {}}";
 
 #[test]
@@ -168,6 +169,10 @@ fn pause_is_rare_and_ends_also_after_a_kill() {
 
     lab.hoist("exec app truncate -s 1 /data/busy");
     assert_has(&lab.hoist("backup now"), &["paused `app`"]);
+    lab.hoist("pause app");
+    lab.hoist("unpause app");
+    assert_has(&host.docker(&["ps"]), &["(unhealthy)"]);
+    lab.hoist("status");
     write(&lab, repository, &format!("{NEVER}, pause: false"), APP);
     lab.hoist("up");
     assert!(!lab.hoist("backup now").contains("paused"));

@@ -12,7 +12,7 @@ use futures_util::future::BoxFuture;
 
 use super::host_paths::with_legacy_binds;
 use crate::archive::Packer;
-use crate::error::{EngineError, unless_missing};
+use crate::error::{EngineError, Logged, unless_missing};
 use crate::models;
 use crate::state::observation::{Health, MountedVolume, ObservedContainer, PublishedPort};
 use crate::transport::connection::Engine;
@@ -201,10 +201,12 @@ impl Engine {
 
     /// Returns the engine's details of a container: its configuration, state, mounts and networks.
     pub async fn inspect_container(&self, container: &str) -> Result<models::ContainerInspectResponse, EngineError> {
-        self.docker
-            .inspect_container(container, None)
-            .await
-            .map_err(self.failed(format!("inspect container `{container}`")))
+        let details = self.docker.inspect_container(container, None).await;
+        let mut details = details.map_err(self.failed(format!("inspect container `{container}`")))?;
+        if let Some(state) = &mut details.state {
+            restore_health_after_pause(state);
+        }
+        Ok(details)
     }
 
     /// Waits until the condition holds, without a time limit, and returns the exit code.
@@ -284,10 +286,22 @@ impl Engine {
         };
         let listed = self.docker.list_containers(Some(options)).await;
         let listed = listed.map_err(self.failed(action))?;
-        let observed = listed
-            .into_iter()
-            .map(|summary| observed_container(&self.name, summary));
-        Ok(observed.collect())
+        let mut all = Vec::new();
+        for summary in listed {
+            let mut found = observed_container(&self.name, summary);
+            // Only the details tell whether a pause is the reason.
+            if found.health == Some(Health::Unhealthy)
+                && let Some(details) = self.inspect_container(&found.id).await.logged()
+            {
+                found.health = match details.state.and_then(|state| state.health?.status) {
+                    Some(models::HealthStatusEnum::HEALTHY) => Some(Health::Healthy),
+                    Some(models::HealthStatusEnum::STARTING) => Some(Health::Starting),
+                    _ => found.health,
+                };
+            }
+            all.push(found);
+        }
+        Ok(all)
     }
 
     /// Copies files into a container, running or not. `folder` is an absolute path and must exist.
@@ -418,6 +432,21 @@ pub fn mounted_volume(mount: models::MountPoint) -> Option<MountedVolume> {
         name: mount.name.filter(|name| !name.is_empty())?,
         target: mount.destination?,
     })
+}
+
+/// After a pause, such as that of a backup, an engine calls a container unhealthy until its next check. No check has
+/// failed then, so the last one counts.
+fn restore_health_after_pause(state: &mut models::ContainerState) {
+    use models::HealthStatusEnum::{HEALTHY, STARTING, UNHEALTHY};
+    if state.status == Some(models::ContainerStateStatusEnum::RUNNING)
+        && let Some(health) = &mut state.health
+        && health.status == Some(UNHEALTHY)
+        && health.failing_streak == Some(0)
+    {
+        let last = health.log.iter().flatten().last();
+        let has_passed = last.is_some_and(|check| check.exit_code == Some(0));
+        health.status = Some(if has_passed { HEALTHY } else { STARTING });
+    }
 }
 
 /// Reads a container's health from its status. Older engines list it only there.

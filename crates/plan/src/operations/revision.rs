@@ -31,7 +31,7 @@ pub use unverified::{are_same, before_failure, changed_since, unrecorded, way_ba
 use crate::digest;
 use crate::resources::{images, objects, own_names};
 use crate::swarm::service_changes;
-use hoist_compose::jobs::{as_services, as_written};
+use hoist_compose::jobs::{BACKUP, as_services, as_written};
 use hoist_compose::model::{Project, Service};
 use hoist_compose::{plain_yaml, print};
 use hoist_engine::observation::ObservedContainer;
@@ -206,7 +206,9 @@ pub fn applied_with(
     };
     let is_taken = |name: &String| project.services.get(name).is_some_and(taken);
     let whole = |name: &String| is_taken(name) && (services.contains_key(name) || project.services[name].job.is_some());
-    if !project.services.is_empty() && project.services.keys().all(whole) {
+    // A rollback to a revision without backups leaves their job, so the new revision has it too.
+    let keeps_backups = services.contains_key(BACKUP) && project.disabled.iter().any(|name| name == BACKUP);
+    if !project.services.is_empty() && project.services.keys().all(whole) && !keeps_backups {
         // Other running services do not belong to the file.
         services.retain(|name, _| project.services.contains_key(name));
         return Ok(Applied {
