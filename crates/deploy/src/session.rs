@@ -6,6 +6,7 @@ mod inspection;
 pub(crate) mod promoted;
 mod pull_policies;
 mod read_back;
+pub(crate) mod repository;
 mod revision;
 mod stale;
 

@@ -19,6 +19,7 @@ pub(crate) mod ingress;
 mod log_limits;
 pub(crate) mod networks;
 pub(crate) mod object_ids;
+pub(crate) mod one_off;
 mod pre_start;
 pub(crate) mod previous_containers;
 pub(crate) mod previous_version;
