@@ -98,7 +98,7 @@ measure() {
 judge() {
   former_files=${file_bytes:-0} former_dump=${dump_bytes:-0}
   measure "$1"
-  if [ "$file_bytes" = 0 ]; then verdict=90
+  if [ "$file_bytes" = 0 ] && [ -z "${HOIST_MAY_BE_EMPTY-}" ]; then verdict=90
   elif [ $((file_bytes * 10)) -lt "$former_files" ]; then verdict=91
   elif [ -n "$dump_bytes" ] && [ $((dump_bytes * 10)) -lt "$former_dump" ]; then verdict=92
   elif [ "$dump_bytes" = 0 ]; then verdict=93

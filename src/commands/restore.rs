@@ -62,6 +62,7 @@ pub async fn restore(arguments: RestoreArguments, settings: &Settings, output: &
         let mut inventory = restore::check(backup, &identities).await?;
         if !arguments.volume.is_empty() {
             let project = project::load_to_deploy(settings, output)?;
+            let project = hoist_plan::data::implicit::with_keys(&project, &arguments.volume);
             lost_volumes::select(&project, &mut inventory, &arguments.volume)
                 .map_err(hoist_deploy::DeployError::from)?;
         }

@@ -110,8 +110,16 @@ pub fn read(tree: &Node, findings: &mut Findings) -> Option<Backup> {
         backup.keep.extend(number.map(|number| (period.clone(), number)));
     }
     let volumes = entries(tree, "volumes").map(|(_, entry)| (text(&entry.value, "name"), &entry.value));
-    let mounts = services().flat_map(|(_, service)| list(service, "volumes"));
-    for (name, node) in volumes.chain(mounts.map(|mount| (data_of(tree, mount), mount))) {
+    let mounts = services().flat_map(|(name, service)| {
+        let mounts = list(service, "volumes").iter();
+        mounts.map(|mount| {
+            (
+                data_of(tree, mount).or_else(|| implicit_volume(tree, name, mount)),
+                mount,
+            )
+        })
+    });
+    for (name, node) in volumes.chain(mounts) {
         match (node.get(KEY), text(node, KEY).as_deref()) {
             (None, _) | (_, Some("true")) => {}
             (_, Some("false")) => backup.skipped.extend(name),
@@ -164,6 +172,12 @@ fn data_of(tree: &Node, mount: &Node) -> Option<String> {
         "volume" => text(tree.get("volumes")?.get(&source)?, "name"),
         _ => Some(source),
     }
+}
+
+/// Returns the name that a pool gives to an anonymous volume.
+fn implicit_volume(tree: &Node, service: &str, mount: &Node) -> Option<String> {
+    let key = crate::implicit_volume_key(service, &text(mount, "target")?);
+    Some(format!("{}_{key}", text(tree, "name")?))
 }
 
 fn dump(tree: &Node, name: &str, service: &Node, skipped: &[String], findings: &mut Findings) -> Option<Dump> {

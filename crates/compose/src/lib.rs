@@ -55,7 +55,7 @@ pub mod variables;
 pub use ingress::is_host as is_ingress_host;
 pub use load::{Loaded, LoadedModel, load, load_model};
 pub use model::{Project, Service};
-pub use names::in_cluster as name_in_cluster;
+pub use names::{implicit_volume_key, in_cluster as name_in_cluster};
 pub use parse::plain as plain_yaml;
 pub use paths::normal as normal_path;
 pub use request::{LoadRequest, Stages};

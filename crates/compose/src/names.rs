@@ -6,6 +6,22 @@ use std::path::Path;
 
 use sha2::{Digest, Sha256};
 
+/// Returns the key of the named volume that a pool gives a service for an anonymous one: `db.var.lib.mysql`.
+///
+/// Dots stand for slashes, and two dots with a byte in hexadecimal for what else a volume's name cannot have. So the
+/// path can be read from the key, which is all that a backup has.
+pub fn implicit_volume_key(service: &str, path: &str) -> String {
+    let mut key = service.to_owned();
+    for byte in crate::normal_path(path).bytes() {
+        match byte {
+            b'/' => key.push('.'),
+            b'-' | b'_' | b'0'..=b'9' | b'A'..=b'Z' | b'a'..=b'z' => key.push(char::from(byte)),
+            other => key.push_str(&format!("..{other:02x}")),
+        }
+    }
+    key
+}
+
 /// Returns whether a project name is valid without changes.
 pub fn is_project_name(name: &str) -> bool {
     let mut characters = name.chars();

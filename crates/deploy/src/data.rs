@@ -95,7 +95,7 @@ async fn same_folder(
 
 /// Returns whether the project gets a volume or path of its own for this one of another project.
 fn is_doubled(project: &Project, sources: &BTreeSet<DataSource>, key: &str, name: &str) -> bool {
-    let is_implicit = || !project.hosts.is_empty() && implicit::with_keys(project, &[key.to_owned()]).is_some();
+    let is_implicit = || !project.hosts.is_empty() && implicit::is_key(project, key);
     sources.iter().any(|source| source.key == key && source.name != name) || is_implicit()
 }
 
@@ -194,9 +194,8 @@ pub(crate) async fn forget_removed(
             let is_certain = record.holders.iter().all(is_seen) && observed.nodes().iter().all(|node| node.ready);
             location.hosts_with_files().is_empty() && (what.volumes || is_certain)
         } else {
-            let completed = implicit::with_keys(project, std::slice::from_ref(&record.key));
-            let volume = completed.as_ref().unwrap_or(project).volumes.get(&record.key);
-            what.volumes && (what.whole || volume.is_some_and(|volume| volume.name == record.name))
+            let is_in_file = (project.volumes.get(&record.key)).is_some_and(|volume| volume.name == record.name);
+            what.volumes && (what.whole || is_in_file || implicit::is_key(project, &record.key))
         };
         if has_no_data {
             manager.remove_data_record(&record).await?;

@@ -360,7 +360,8 @@ impl Session {
     /// Does the same as [`Self::apply`] under the lock.
     pub(crate) async fn change(&self, held: &Held, intent: &Intent) -> Result<usize, DeployError> {
         let mut observed = self.observe().await?;
-        let inspected = Box::pin(self.inspect(&mut observed, Some(intent))).await?;
+        let changing = self.may_change(&observed, intent).await;
+        let inspected = Box::pin(self.inspect(&mut observed, Some(intent), changing)).await?;
         let session = inspected.session.as_deref().unwrap_or(self);
         let plan = session.plan(&observed, intent)?;
         inspected.unpulled.map_or(Ok(()), Err)?;

@@ -141,6 +141,10 @@ pub(crate) fn definition(project: &Project) -> Option<BackupDefinition> {
             .map(|volume| volume.name.clone())
             .collect(),
         skipped: skipped(project),
+        may_be_empty: (project.volumes.values())
+            .filter(|volume| data::implicit::is_implicit(volume))
+            .map(|volume| volume.name.clone())
+            .collect(),
         dumps: dumps.collect(),
         pause: backup.pause,
     })
@@ -215,7 +219,6 @@ pub(crate) fn add_notes(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
                 Some(source) if own.contains(&source) || skipped.contains(&source.name) => continue,
                 Some(source) if source.name.contains("{{") => "its name has a placeholder",
                 Some(_) => "it has `x-shared`",
-                None if matches!(mount.kind, MountKind::Volume { .. }) => "it is an anonymous volume",
                 None => continue,
             };
             note(&format!("has no backup of `{}`: {why}", mount.target), "volumes");

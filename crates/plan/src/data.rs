@@ -193,6 +193,12 @@ pub(crate) fn exclusive(project: &Project, service: &Service) -> Vec<DataSource>
         .collect()
 }
 
+/// Returns whether a service has a writable mount of a volume or path.
+pub(crate) fn can_write(project: &Project, service: &Service, source: &DataSource) -> bool {
+    let mut writable = service.mounts.iter().filter(|mount| !mount.read_only);
+    writable.any(|mount| crate::backups::source_of(project, mount).as_ref() == Some(source))
+}
+
 /// Returns whether a source is a volume with `x-shared`.
 pub(crate) fn has_several_writers(project: &Project, source: &DataSource) -> bool {
     project.volumes.get(&source.key).is_some_and(|own| own.shared)

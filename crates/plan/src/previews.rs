@@ -110,8 +110,13 @@ pub struct FirstData<'a> {
 
 impl<'a> FirstData<'a> {
     pub fn of(source: &'a Project, observed: &Observation) -> Self {
-        let (mut observed, mut interrupted, saved) = (observed.clone(), BTreeSet::new(), saved_keys(source));
-        for record in observed.data_records.iter_mut().filter(|own| saved.contains(&own.key)) {
+        let mut observed = observed.clone();
+        let mut interrupted = BTreeSet::new();
+        for record in observed
+            .data_records
+            .iter_mut()
+            .filter(|record| is_saved(source, &record.key))
+        {
             for holder in record.holders.values_mut().filter(|own| own.incomplete) {
                 holder.incomplete = false;
                 interrupted.insert(record.name.clone());
@@ -126,10 +131,7 @@ impl<'a> FirstData<'a> {
 
     /// Adds the first step to a plan for [`Self::observed`], if that places new data.
     pub fn add_to(&self, plan: &mut Plan, project: &Project) {
-        let (saved, all) = (
-            saved_keys(self.source),
-            self.observed.data_records.iter().chain(&plan.data_records),
-        );
+        let all = self.observed.data_records.iter().chain(&plan.data_records);
         let is_new = |record: &DataRecord| {
             let source = DataSource::of_record(record);
             let location = Location::of(project, &source, &self.observed);
@@ -137,7 +139,9 @@ impl<'a> FirstData<'a> {
         };
         let mut records = BTreeMap::from_iter(all.map(|own| (own.name.clone(), own.clone())));
         records.retain(|name, own| {
-            saved.contains(&own.key) && !own.holders.is_empty() && (self.interrupted.contains(name) || is_new(own))
+            is_saved(self.source, &own.key)
+                && !own.holders.is_empty()
+                && (self.interrupted.contains(name) || is_new(own))
         });
         // Until the step has ended, no other command starts a service on them.
         plan.data_records.retain(|own| !records.contains_key(&own.name));
@@ -157,6 +161,7 @@ impl<'a> FirstData<'a> {
     }
 }
 
-fn saved_keys(source: &Project) -> BTreeSet<String> {
-    backups::sources(source).into_iter().map(|own| own.key).collect()
+fn is_saved(source: &Project, key: &str) -> bool {
+    let is_implicit = source.backup.is_some() && crate::data::implicit::is_key(source, key);
+    is_implicit || backups::sources(source).iter().any(|saved| saved.key == key)
 }

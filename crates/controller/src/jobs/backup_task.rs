@@ -132,6 +132,9 @@ impl Job<'_> {
         // Each project has the script of the version that has deployed it, so the arguments never change.
         let variables = container.env.get_or_insert_default();
         variables.push(format!("HOIST_VOLUME={}", copy.key));
+        if backup.may_be_empty.contains(&copy.name) {
+            variables.push("HOIST_MAY_BE_EMPTY=yes".to_owned());
+        }
         variables.push(format!("HOIST_FORMER={}", tags.join(",")));
         variables.extend(state.expects_repository().then(|| "HOIST_MUST_EXIST=1".to_owned()));
         // Retention works on snapshots with equal tags. A volume that starts empty, here or on another

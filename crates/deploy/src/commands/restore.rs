@@ -66,7 +66,9 @@ pub fn restore<'a>(
         needs_groups(target)?;
         let verifying = operator.unless_interrupted("verifying the file", check(path, identities));
         let inventory = verifying.await??;
-        let load = |saved| RestoredProject::load(saved, target).map_err(|reason| file::damaged(path, &reason));
+        let load = |saved| {
+            RestoredProject::load(saved, &inventory.volumes, target).map_err(|reason| file::damaged(path, &reason))
+        };
         let mut projects = inventory.projects.iter().map(load).collect::<Result<Vec<_>, _>>()?;
         // Another project may create an external network.
         projects.sort_by_key(|restored| restored.project.networks.values().any(|network| network.external));

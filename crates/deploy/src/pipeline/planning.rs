@@ -60,7 +60,14 @@ impl<'a> Run<'a> {
         if !matches!(self.description.observes, Observes::Everything) {
             return Ok((Arc::clone(session), None));
         }
-        let inspecting = session.inspect(observed, self.description.intent);
+        let mut changing = Vec::new();
+        if let Some(intent) = self.description.intent {
+            changing = session.may_change(observed, intent).await;
+        }
+        if changing.iter().any(|(_, next)| next.is_pulled) {
+            self.list_images(session).await;
+        }
+        let inspecting = session.inspect(observed, self.description.intent, changing);
         let inspected = self.operator.events.phase("inspect images", inspecting).await?;
         let session = inspected.session.unwrap_or_else(|| Arc::clone(session));
         self.so_far.session = Some(Arc::clone(&session));

@@ -18,6 +18,7 @@ use hoist_engine::{Engine, EngineError, ImageName, Observation};
 use hoist_plan::Intent;
 use hoist_plan::data::implicit;
 use hoist_plan::databases::postgres::{self, VersionFiles};
+use hoist_plan::resources::images::ImageOptions;
 use hoist_plan::resources::next_image::NextImage;
 use hoist_plan::resources::platforms;
 
@@ -30,60 +31,13 @@ pub(crate) struct Inspected {
 }
 
 impl Session {
-    /// Adds the settings of images and the versions of databases to an observation of a pool.
-    pub(crate) async fn inspect(
-        &self,
-        observed: &mut Observation,
-        intent: Option<&Intent>,
-    ) -> Result<Inspected, DeployError> {
-        let mut unpulled = None;
-        let mut changing = Vec::new();
-        if let Some(intent) = intent
-            && observed.target().is_cluster()
-        {
-            changing = self.may_change(observed, intent).await;
-            let mut by_image: BTreeMap<&ImageName, (&Service, &NextImage)> = BTreeMap::new();
-            for (service, next) in &changing {
-                by_image.entry(&next.image).or_insert((service, next));
-            }
-            let asked = by_image.values().enumerate();
-            let asked: Vec<_> = asked
-                .map(|(turn, (service, next))| self.settings(service, next, intent, turn))
-                .collect();
-            let answers = self.operator.unless_interrupted("the images", join_all(asked)).await?;
-            for (image, answer) in by_image.keys().zip(answers) {
-                match answer {
-                    Ok(None) => {}
-                    Ok(Some(settings)) => {
-                        let users = changing.iter().filter(|(_, next)| next.image == **image);
-                        let entries = users.map(|(service, _)| (service.name.clone(), settings.clone()));
-                        observed.image_settings.extend(entries);
-                    }
-                    Err(error) => unpulled = unpulled.or(Some(error)),
-                }
-            }
-        }
-        let completed = implicit::complete(&self.project, observed, intent).map(Arc::new);
-        let project = completed.as_ref().unwrap_or(&self.project);
-        for (service, next) in changing {
-            let service = &project.services[&service.name];
-            if next.runs_already && postgres::keeps_its_files(project, service, observed) {
-                continue;
-            }
-            for files in postgres::version_files(project, service, observed) {
-                if let Some(version) = self.read_version(&files).await? {
-                    observed.postgres_versions.insert(service.name.clone(), version);
-                    break;
-                }
-            }
-        }
-        let session = completed.map(|project| Arc::new(self.with_project(project)));
-        Ok(Inspected { session, unpulled })
-    }
-
-    /// Leaves out the services of an `up` with nothing to do, so that it needs no call.
-    async fn may_change(&self, observed: &Observation, intent: &Intent) -> Vec<(&Service, NextImage)> {
+    /// Returns the services of a pool that an intent may change, each with its next image. It leaves out those of an
+    /// `up` with nothing to do, so that this needs no call.
+    pub(crate) async fn may_change(&self, observed: &Observation, intent: &Intent) -> Vec<(&Service, NextImage)> {
         let project = &*self.project;
+        if !observed.target().is_cluster() {
+            return Vec::new();
+        }
         let last = self.revisions().last(observed).await.logged().flatten();
         let is_deployed = last.is_some_and(|last| last.applied.project == project.canonical.loadable_yaml());
         let mut changing = Vec::new();
@@ -100,19 +54,70 @@ impl Session {
         changing
     }
 
+    /// Adds the settings of images and the versions of databases to an observation. `changing` are the services of
+    /// [`Self::may_change`].
+    pub(crate) async fn inspect(
+        &self,
+        observed: &mut Observation,
+        intent: Option<&Intent>,
+        changing: Vec<(&Service, NextImage)>,
+    ) -> Result<Inspected, DeployError> {
+        let mut by_image: BTreeMap<&ImageName, (&Service, &NextImage)> = BTreeMap::new();
+        for (service, next) in &changing {
+            by_image.entry(&next.image).or_insert((service, next));
+        }
+        let options = intent.map(Intent::images).unwrap_or_default();
+        let asked = by_image.values().enumerate();
+        let asked: Vec<_> = asked
+            .map(|(turn, (service, next))| self.settings(service, next, options, turn))
+            .collect();
+        let mut answers = Vec::new();
+        if !asked.is_empty() {
+            answers = self.operator.unless_interrupted("the images", join_all(asked)).await?;
+        }
+        let mut unpulled = None;
+        for (image, answer) in by_image.keys().zip(answers) {
+            match answer {
+                Ok(None) => {}
+                Ok(Some(settings)) => {
+                    let users = changing.iter().filter(|(_, next)| next.image == **image);
+                    let entries = users.map(|(service, _)| (service.name.clone(), settings.clone()));
+                    observed.image_settings.extend(entries);
+                }
+                Err(error) => unpulled = unpulled.or(Some(error)),
+            }
+        }
+        let completed = implicit::complete(&self.project, observed, intent).map(Arc::new);
+        let project = completed.as_ref().unwrap_or(&self.project);
+        for (service, next) in &changing {
+            let service = &project.services[&service.name];
+            if next.runs_already && postgres::keeps_its_files(project, service, observed) {
+                continue;
+            }
+            for files in postgres::version_files(project, service, observed) {
+                if let Some(version) = self.read_version(&files).await? {
+                    observed.postgres_versions.insert(service.name.clone(), version);
+                    break;
+                }
+            }
+        }
+        let session = completed.map(|project| Arc::new(self.with_project(project)));
+        Ok(Inspected { session, unpulled })
+    }
+
     /// Returns `None` if the image is not built yet, or a dry run would have to pull it. `turn` spreads the pulls of
     /// new services over the hosts.
     async fn settings(
         &self,
         service: &Service,
         next: &NextImage,
-        intent: &Intent,
+        options: ImageOptions,
         turn: usize,
     ) -> Result<Option<ImageSettings>, DeployError> {
         if let Some(known) = self.image_settings.lock().get(&next.image) {
             return Ok(Some(known.clone()));
         }
-        let may_pull = next.is_pulled && !self.is_dry_run && intent.images().policy_of(service) != PullPolicy::Never;
+        let may_pull = next.is_pulled && !self.is_dry_run && options.policy_of(service) != PullPolicy::Never;
         let mut found = None;
         if !(may_pull && next.follows_its_tag) {
             found = self.present_settings(next).await?;

@@ -68,6 +68,9 @@ pub struct BackupDefinition {
     pub remote: BTreeSet<String>,
     /// The data that is not copied.
     pub skipped: BTreeSet<String>,
+    /// The volumes that only an image asks for, and that it may never use.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub may_be_empty: BTreeSet<String>,
     /// The commands that come first.
     pub dumps: Vec<Dump>,
     /// Whether files are saved as they are at one [`Moment`]. The script of an earlier format cannot do that.

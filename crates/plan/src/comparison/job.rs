@@ -16,6 +16,7 @@ const RULES: &[FieldRule] = &[
     entries("backup.sources", "volumes"),
     set("backup.remote", "remote"),
     set("backup.skipped", "skipped"),
+    ignored("backup.may_be_empty"),
     value("backup.dumps", "dumps"),
     value("backup.pause", "pause"),
 ];

@@ -5,6 +5,7 @@
 //! project like any other, and only the label [`labels::IMPLICIT`] tells it apart.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use super::disposable::is_disposable;
 use crate::plan_builder::readiness;
@@ -13,26 +14,11 @@ use crate::running_service::RunningService;
 use crate::swarm::service_changes::is_global;
 use crate::swarm::spec_parts;
 use crate::{Intent, Readiness, databases};
+pub use hoist_compose::implicit_volume_key as key;
 use hoist_compose::model::{Mount, MountKind, Project, Service, Volume};
 use hoist_compose::normal_path;
 use hoist_engine::observation::ObservedVolume;
 use hoist_engine::{Observation, labels};
-
-/// Returns the key of the implicit volume of a service at a path: `db.var.lib.mysql`.
-///
-/// Dots stand for slashes, and two dots with a byte in hexadecimal for what else a volume's name cannot have. So the
-/// path can be read from the key, which is all that a backup has.
-pub fn key(service: &str, path: &str) -> String {
-    let mut key = service.to_owned();
-    for byte in normal_path(path).bytes() {
-        match byte {
-            b'/' => key.push('.'),
-            b'-' | b'_' | b'0'..=b'9' | b'A'..=b'Z' | b'a'..=b'z' => key.push(char::from(byte)),
-            other => key.push_str(&format!("..{other:02x}")),
-        }
-    }
-    key
-}
 
 /// Returns the path if a key is one of [`key`] for this service.
 fn path_in(key: &str, service: &str) -> Option<String> {
@@ -90,14 +76,23 @@ pub fn complete(project: &Project, observed: &Observation, intent: Option<&Inten
     with_paths(project, paths)
 }
 
-/// Returns the project with the implicit volumes that these keys stand for; `None` if there are none among them. This
-/// needs neither the images nor a deployment.
-pub fn with_keys(project: &Project, keys: &[String]) -> Option<Project> {
+/// Returns whether a key stands for an implicit volume of one of the project's services.
+pub fn is_key(project: &Project, key: &str) -> bool {
+    let is_declared = project.volumes.get(key).is_some_and(|volume| !is_implicit(volume));
+    !is_declared && project.services.keys().any(|service| path_in(key, service).is_some())
+}
+
+/// Returns the project with the implicit volumes that are among these keys. This needs neither the images nor a
+/// deployment, as on a new pool.
+pub fn with_keys(project: &Arc<Project>, keys: &[String]) -> Arc<Project> {
     let paths = |service: &Service| {
-        let unknown = keys.iter().filter(|key| !project.volumes.contains_key(*key));
+        let may_have_any = service.replicas() <= 1 || is_global(service);
+        let unknown = keys
+            .iter()
+            .filter(|key| may_have_any && !project.volumes.contains_key(*key));
         unknown.filter_map(|key| path_in(key, &service.name)).collect()
     };
-    with_paths(project, paths)
+    with_paths(project, paths).map_or_else(|| Arc::clone(project), Arc::new)
 }
 
 fn with_paths(project: &Project, paths: impl Fn(&Service) -> BTreeSet<String>) -> Option<Project> {

@@ -4,6 +4,7 @@ use super::{Acceptance, Hazard, mounts_of};
 use crate::data::{self, DataSource, implicit};
 use crate::plan_builder::PlanBuilder;
 use crate::running_service::RunningService;
+use crate::shell::word;
 use crate::swarm::runtime::{self, Runtime};
 use crate::swarm::service_changes::is_global;
 use crate::swarm::{pin, service_spec};
@@ -58,6 +59,7 @@ pub(super) fn find(builder: &PlanBuilder<'_>, service: &Service) -> Vec<Hazard> 
         is_redefined: intent.redefines(project, service, observed),
     };
     let mut hazards = with_other_database(builder, &replicas);
+    hazards.extend(with_other_project(&replicas));
     if wanted > 1 {
         hazards.extend(of_database(&replicas));
     }
@@ -156,6 +158,44 @@ fn with_other_database(builder: &PlanBuilder<'_>, replicas: &Replicas<'_>) -> Ve
                     other.name, service.name, source.key
                 ),
                 remedy: "give each its own volume".to_owned(),
+                acceptance: Some(Acceptance::shared(&source)),
+            });
+        }
+    }
+    hazards
+}
+
+/// Finds a service of another project that writes to a volume of this one, as after a new `name` of a project whose
+/// volumes have names of their own.
+fn with_other_project(replicas: &Replicas<'_>) -> Vec<Hazard> {
+    let Replicas {
+        project,
+        service,
+        observed,
+        ..
+    } = *replicas;
+    let mut hazards = Vec::new();
+    let mut sources = data::exclusive(project, service);
+    sources.retain(|source| {
+        let is_exclusive = (project.volumes.get(&source.key)).is_some_and(|volume| !volume.external && !volume.shared);
+        is_exclusive && data::can_write(project, service, source) && !replicas.running.writes_to(source)
+    });
+    for source in sources {
+        let rival = observed.other_services.iter().find(|other| {
+            let writes = data::mounted_by(&other.spec).any(|(name, writes)| writes && name == source.name);
+            writes && other.replicas > Some(0) && other.labels.contains_key(labels::PINNED_TO)
+        });
+        if let Some(other) = rival.and_then(|rival| rival.labels.get(labels::PROJECT)) {
+            hazards.push(Hazard {
+                path: format!("volumes.{}", source.key),
+                harm: format!(
+                    "service `{}` would write to volume `{}` together with project `{other}`",
+                    service.name, source.name
+                ),
+                remedy: format!(
+                    "give the volume another `name`, or first run `hoist -p {} down`",
+                    word(other)
+                ),
                 acceptance: Some(Acceptance::shared(&source)),
             });
         }

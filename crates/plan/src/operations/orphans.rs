@@ -67,8 +67,7 @@ pub(crate) fn second_writers(builder: &PlanBuilder<'_>, service: &Service) -> Ve
     }
     let mut sources = data::exclusive(project, service);
     sources.retain(|source| {
-        let mut writable = service.mounts.iter().filter(|mount| !mount.read_only);
-        writable.any(|mount| crate::backups::source_of(project, mount).as_ref() == Some(source))
+        data::can_write(project, service, source)
             && !data::has_several_writers(project, source)
             && !(running.replicas() > 0 && running.writes_to(source))
     });

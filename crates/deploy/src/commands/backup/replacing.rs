@@ -110,6 +110,7 @@ pub async fn replace(
         deletes_replaced,
     } = *request;
     from.map_or(Ok(()), check_file)?;
+    let own = &hoist_plan::data::implicit::with_keys(own, volumes);
     let project = &from.map_or_else(|| Arc::clone(own), |source| Arc::new(with_repository_of(own, source)));
     let sources = volumes
         .iter()

@@ -36,6 +36,11 @@ pub async fn verify(project: &Arc<Project>, operator: &Operator) -> Result<Vec<S
 
 /// Warns of snapshots that restore, but may lack data.
 async fn warn_of_gaps(scratch: &Scratch<'_>, snapshot: &Snapshot, all: &[Snapshot]) -> Result<(), DeployError> {
+    let is_empty = |snapshot: &Snapshot| snapshot.bytes == Some(0);
+    let is_unused = is_empty(snapshot) && snapshot.previous(all).is_none_or(is_empty);
+    if is_unused && hoist_plan::data::implicit::is_key(&scratch.session.project, &snapshot.volume) {
+        return Ok(());
+    }
     let mut words = vec!["hoist-judge", &snapshot.id];
     words.extend(snapshot.previous(all).map(|own| own.id.as_str()));
     let ended = scratch.run_script(&words, Vec::new(), None).await?;

@@ -93,7 +93,7 @@ impl Restoring<'_> {
         // The engine refuses this if a container has begun to use an incomplete volume.
         unless_missing(engine.remove_volume(name, false).await)?;
         let mut all = volume.labels.clone();
-        all.retain(|label, _| !label.starts_with(labels::OWN));
+        all.retain(|label, _| label == labels::IMPLICIT || !label.starts_with(labels::OWN));
         let origin = placement::origin(&self.inventory.id, volume);
         all.insert(labels::RESTORED_FROM.to_owned(), origin);
         let request = models::VolumeCreateRequest {

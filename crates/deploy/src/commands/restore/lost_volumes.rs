@@ -53,6 +53,7 @@ pub fn restore_volumes<'a>(
 ) -> LocalBoxFuture<'a, Result<Inventory, DeployError>> {
     Box::pin(async move {
         needs_groups(project)?;
+        let project = &hoist_plan::data::implicit::with_keys(project, volumes);
         let verifying = operator.unless_interrupted("verifying the file", check(path, identities));
         let mut inventory = verifying.await??;
         let sources = lost_volumes::select(project, &mut inventory, volumes)?;

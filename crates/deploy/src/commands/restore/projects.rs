@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::Restoring;
 use crate::commands::history;
-use crate::commands::save_file::inventory::{self, NewNames, SavedObject, SavedProject, SavedSource};
+use crate::commands::save_file::inventory::{self, NewNames, SavedObject, SavedProject, SavedSource, SavedVolume};
 use crate::commands::up::FromFile;
 use crate::error::DeployError;
 use crate::lock::Lock;
@@ -17,6 +17,7 @@ use crate::state::revisions::{self, Revisions};
 use hoist_compose::Project;
 use hoist_engine::error::cause_chain;
 use hoist_engine::{labels, observe};
+use hoist_plan::data::implicit;
 use hoist_plan::operations::revision::Revision;
 use hoist_plan::resources::project_files;
 use hoist_plan::{Intent, ObjectKind};
@@ -31,7 +32,7 @@ pub(super) struct RestoredProject<'a> {
 }
 
 impl<'a> RestoredProject<'a> {
-    pub(super) fn load(saved: &'a SavedProject, target: &Project) -> Result<Self, String> {
+    pub(super) fn load(saved: &'a SavedProject, volumes: &[SavedVolume], target: &Project) -> Result<Self, String> {
         let moved = |revision: &Revision| {
             let mut moved = revision.clone();
             moved.applied.project = inventory::on_hosts_of(target, &revision.applied.project)?;
@@ -46,6 +47,13 @@ impl<'a> RestoredProject<'a> {
             ..target.clone()
         };
         let project = revisions::load(&base, &current).map_err(|error| cause_chain(&error))?;
+        let implicit = volumes.iter().filter(|volume| {
+            volume.labels.contains_key(labels::IMPLICIT) && volume.labels.get(labels::PROJECT) == Some(&saved.name)
+        });
+        let keys: Vec<String> = implicit
+            .filter_map(|volume| volume.labels.get(labels::VOLUME).cloned())
+            .collect();
+        let project = Arc::unwrap_or_clone(implicit::with_keys(&Arc::new(project), &keys));
         Ok(RestoredProject {
             contents: contents(saved, &project)?,
             revisions: saved.revisions.iter().map(moved).collect::<Result<_, _>>()?,

@@ -44,6 +44,7 @@ pub async fn restore_chosen(
     to: Option<&str>,
     is_dry_run: bool,
 ) -> Result<RestorePlan, DeployError> {
+    let project = &data::implicit::with_keys(project, volumes);
     let source = |word: &String| match backup::named_source(project, word)? {
         source if data::of_project(project).contains(&source) => Ok(source),
         source => Err(DeployError::from(UnattendedError::OnlyInPlace { volume: source.key })),
@@ -59,6 +60,11 @@ pub async fn restore_chosen(
             }
             None => backup::list(project, operator).await?,
         };
+        // The services must not start without an implicit volume that the command does not name.
+        let with_files = all.iter().filter(|snapshot| snapshot.bytes != Some(0));
+        let keys: Vec<String> = with_files.map(|snapshot| snapshot.volume.clone()).collect();
+        let project = &data::implicit::with_keys(project, &keys);
+        let command = Command { project, ..command };
         let (mut inventory, mut snapshots) = (
             Inventory {
                 id: "restic".to_owned(),

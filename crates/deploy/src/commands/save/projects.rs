@@ -59,12 +59,12 @@ impl Saving<'_> {
         }
         // The last revision lacks the services of the project's other Compose files.
         let applied = revision::applied_with(&of_last, services, digests, &kept, &|_| false);
-        let mut current = Revision {
+        let current = Revision {
             applied: applied.map_err(|reason| not_read(&format!("project `{name}`"), &reason))?,
             ..last.clone()
         };
         let project = load(&current)?;
-        self.name_anonymous_volumes(&project, &observed, &mut current.applied.project)?;
+        self.name_anonymous_volumes(&project, &observed);
         let (mut external_configs, mut external_secrets) = (BTreeSet::new(), BTreeSet::new());
         // A revision that no longer loads cannot be rolled back to, but it stays in the history.
         for former in kept.iter().filter_map(|former| load(former).ok()) {

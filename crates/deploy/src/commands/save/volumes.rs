@@ -248,7 +248,9 @@ impl<'a> Saving<'a> {
                     options: volume.options.clone(),
                     archive,
                 };
-                saved.labels.retain(|label, _| !label.starts_with(labels::OWN));
+                saved
+                    .labels
+                    .retain(|label, _| label == labels::IMPLICIT || !label.starts_with(labels::OWN));
                 if let Some(named) = self.anonymous.get(&volume.name) {
                     saved.name.clone_from(&named.name);
                     saved.labels.clone_from(&named.labels);

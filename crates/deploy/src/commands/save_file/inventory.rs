@@ -33,7 +33,7 @@ pub const FORMAT: u32 = 1;
 pub const FORMAT_WITH_PATHS: u32 = 2;
 /// The format of a backup that also has the account and the certificates of `tls: auto`.
 pub const FORMAT_WITH_CERTIFICATES: u32 = 3;
-/// The format of a backup that has volumes with `driver_opts`.
+/// The format of a backup that has implicit volumes, or volumes with `driver_opts`.
 pub const FORMAT_WITH_OPTIONS: u32 = 4;
 /// The top-level keys of a Compose file that define its hosts.
 const HOST_KEYS: [&str; 3] = ["x-hosts", "x-openstack", "x-pool"];
@@ -216,7 +216,11 @@ impl Inventory {
             let mut paths = BTreeSet::new();
             (project.files.iter()).all(|source| is_relative(&source.path) && paths.insert(&source.path))
         };
-        if self.volumes.iter().any(|volume| !volume.options.is_empty()) {
+        if self
+            .volumes
+            .iter()
+            .any(|volume| !volume.options.is_empty() || volume.labels.contains_key(labels::IMPLICIT))
+        {
             FORMAT_WITH_OPTIONS
         } else if !self.acme.is_empty() {
             FORMAT_WITH_CERTIFICATES
