@@ -155,7 +155,7 @@ fn named_file_keeps_its_link_and_its_mode() {
 fn differences_of_this_file_are_listed() {
     let text = "
 services:
-  web: {image: a, ports: ['80:80'], volumes: ['./site:/site:ro', '/srv/media:/media:ro', /cache]}
+  web: {image: a, ports: ['80:80'], volumes: ['./site:/site:ro', '/srv/media:/media:ro', /uploads]}
   db: {image: b, privileged: true, ports: ['81:81'], volumes: ['data:/data']}
 volumes: {data: {}}
 ";
@@ -164,7 +164,7 @@ volumes: {data: {}}
         "`web` mounts a copy of `./site`",
         "`web` mounts `/srv/media` of its host",
         "`web` publishes ports on all hosts",
-        "`/cache` is an anonymous volume",
+        "`web` keeps the data of `/uploads` on one host",
         "`db` runs as containers (`privileged`)",
         "`db` is pinned to the host that has the data of `data`",
         "`db` publishes ports only on the hosts that run it",

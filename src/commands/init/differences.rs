@@ -9,6 +9,7 @@ use hoist_compose::model::{MountKind, PortMode};
 use hoist_compose::{Diagnostic, Project, Service, Severity};
 use hoist_engine::Observation;
 use hoist_plan::data::Ties;
+use hoist_plan::data::disposable::is_disposable;
 use hoist_plan::resources::project_files;
 use hoist_plan::swarm::runtime::{self, Runtime};
 use hoist_plan::swarm::service_spec::port_mode;
@@ -78,6 +79,12 @@ fn of_service(project: &Project, service: &Service, ties: &Ties) -> Vec<String> 
         notes.extend(ties.cost(service));
     }
     for mount in &service.mounts {
+        if matches!(mount.kind, MountKind::Volume { volume: None, .. }) && !is_disposable(&mount.target) {
+            notes.push(format!(
+                "keeps the data of `{}` on one host, and so has one replica",
+                mount.target
+            ));
+        }
         if let Some(source) = project_files::copied(project, mount) {
             notes.push(format!(
                 "mounts a copy of `{}`, not your own files",

@@ -146,37 +146,6 @@ fn upgrade_note_lists_data_not_taken_over() {
 }
 
 #[test]
-fn swarm_update_note_lists_data_to_be_deleted() {
-    let first = project(SHOP);
-    let mut observed = carried_out(cluster(3), &up(&first, &cluster(3)));
-    let mut replica = running(one_engine()).containers.remove(0);
-    replica.volumes = vec![
-        anonymous("a", "/var/lib/db"),
-        MountedVolume {
-            name: "shop_data".to_owned(),
-            target: "/data".to_owned(),
-        },
-    ];
-    observed.replicas.push(replica);
-    let deletion_notes = |text: &str| {
-        let messages = notes(&up(&project(text), &observed));
-        messages
-            .into_iter()
-            .filter(|note| note.contains("deletes their data"))
-            .collect::<Vec<_>>()
-    };
-    assert_eq!(
-        deletion_notes(&SHOP.replace("db:1", "db:2")),
-        [
-            "service `db`: replacing its replicas deletes their data at `/var/lib/db`, which is in anonymous volumes; \
-             use a named volume to keep data"
-        ]
-    );
-    assert_eq!(deletion_notes(SHOP), Vec::<String>::new());
-    assert_eq!(deletion_notes(&SHOP.replace("web:1", "web:2")), Vec::<String>::new());
-}
-
-#[test]
 fn down_removes_anonymous_volumes_only_on_request() {
     let observed = running(one_engine());
     let removed = |project: &Project, volumes: bool| {

@@ -28,7 +28,7 @@ fn plan_warns_of_backups_that_would_not_restore() {
             "replaces the password",
         ),
         ("']", "', 'cache:/cache']", ""),
-        ("']", "', /other]", "anonymous volume"),
+        ("']", "', /tmp]", ""),
         ("data:", "files:", ""),
         (
             "pg_restore}",

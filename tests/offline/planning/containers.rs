@@ -256,8 +256,8 @@ services:
     image: web:1
     deploy: {replicas: 2}
     volumes:
-      - /srv/new:/new
-      - {type: bind, source: /srv/old, target: /old, bind: {create_host_path: false}}
+      - /srv/new:/new:ro
+      - {type: bind, source: /srv/old, target: /old, read_only: true, bind: {create_host_path: false}}
 ";
     let project = project(text);
     let paths = |plan: &Plan| -> Vec<String> {

@@ -132,18 +132,18 @@ fn constraints_give_each_service_its_own_path() {
 }
 
 #[test]
-fn several_replicas_stay_spread_unless_another_service_pins() {
-    let web = "web: {volumes: ['./up:/x'], deploy: {replicas: 2}}";
-    let plan = up(&on_pool(web), &cluster(3));
-    assert_eq!(pin(&plan, "web"), "");
-    assert!(
-        notes(&plan).contains("each host has its own copy of `./up`; add `:ro` if it only reads, use a named volume")
-    );
+fn readers_follow_the_writer_of_a_path_if_they_fit() {
+    let web = "web: {volumes: ['./up:/x:ro'], deploy: {replicas: 2}}";
+    assert_eq!(pin(&up(&on_pool(web), &cluster(3)), "web"), "");
     let both = format!("{web}, cron: {{volumes: ['./up:/x']}}");
     assert_eq!(pin(&up(&on_pool(&both), &cluster(3)), "web"), "lab-1");
     // Two replicas with this port do not fit on one host.
-    let with_port = both.replace("deploy:", "ports: ['80:80'], deploy:");
-    assert_eq!(pin(&up(&on_pool(&with_port), &cluster(3)), "web"), "");
+    let with_port = up(
+        &on_pool(&both.replace("deploy:", "ports: ['80:80'], deploy:")),
+        &cluster(3),
+    );
+    assert_eq!(pin(&with_port, "web"), "");
+    assert!(notes(&with_port).contains("each host has its own copy of `./up`"));
 }
 
 #[test]

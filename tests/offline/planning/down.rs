@@ -46,7 +46,7 @@ fn with_volumes() -> DownPlanOptions {
 const OTHER_FILE: &str = "
 services:
   mail: {image: 'mail:1', volumes: ['post:/post', 'data:/data'], networks: [default, apart]}
-volumes: {post: {}, data: {}}
+volumes: {post: {}, data: {x-shared: true}}
 networks: {apart: {}}
 ";
 

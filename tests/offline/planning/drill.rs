@@ -96,7 +96,7 @@ fn twin_says_what_it_changes_and_leaves_out() {
     ] {
         assert!(changes.contains(expected), "{expected}: {changes}");
     }
-    assert_eq!(twin.substitutes, [("web".to_owned(), "/uploads".to_owned())].into());
+    assert_eq!(twin.project.services["web"].shared_mounts, ["/uploads"]);
 }
 
 #[test]

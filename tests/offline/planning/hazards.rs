@@ -267,6 +267,22 @@ fn running_hazard_blocks_only_what_makes_it_worse() {
 }
 
 #[test]
+fn global_service_keeps_anonymous_data_until_it_is_given_up() {
+    let text = "services: {agent: {image: 'agent:1', deploy: {mode: global}}}";
+    let mut pool = Pool::with(text);
+    pool.add_anonymous("agent", "/state");
+    let changed = text.replace("agent:1", "agent:2");
+
+    assert!(!lines(&pool.up(text)).iter().any(|line| line.starts_with("update")));
+    assert!(
+        pool.refusal(&changed, &UpOptions::default())
+            .contains("would lose its data at `/state`")
+    );
+    let accepted = pool.plan(&changed, &starting_empty("agent.state")).unwrap();
+    assert_eq!(mounts(&accepted, "agent"), ["shop_agent.state:/state"]);
+}
+
+#[test]
 fn new_key_or_name_of_a_volume_is_refused() {
     let running = Pool::with(DB);
     let mut removed = Pool::with(DB);

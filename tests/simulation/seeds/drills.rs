@@ -1,6 +1,5 @@
 //! Runs the faults, the load and the waits of `drill` on simulated hosts.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -48,7 +47,6 @@ fn drill(services: &'static str, loses_hosts: bool) -> DrillReport {
         let twin = Twin {
             project: (*project).clone(),
             changes: Vec::new(),
-            substitutes: BTreeSet::new(),
         };
         let options = DrillOptions {
             seed: 7,

@@ -137,28 +137,6 @@ secrets: {s: {file: s}}
 }
 
 #[test]
-fn anonymous_volume_of_swarm_service_causes_warning() {
-    let services = "services:
-  db: {image: x, volumes: [/data, 'named:/more', {type: volume, target: /long}, {type: tmpfs, target: /run}]}
-  placed: {image: x, x-runtime: container, volumes: [/data]}
-  shared: {image: x, volumes: [/data]}
-  copy: {image: x, volumes_from: ['shared:ro']}
-volumes: {named: {}}
-";
-    assert_eq!(warnings(services), Vec::<String>::new());
-    let words = "is an anonymous volume: Swarm creates an empty one for each replica and deletes it with the replica";
-    let hint = "[use a named volume to keep data: `NAME:/path`, with `NAME` under the top-level `volumes`]";
-    let expected = [
-        format!("3:28 `/data` {words} {hint}"),
-        format!("3:50 `/long` {words} {hint}"),
-    ];
-    assert_eq!(
-        warnings(&format!("x-hosts: {{lab: {{local: {{}}}}}}\n{services}")),
-        expected
-    );
-}
-
-#[test]
 fn refused_attributes_load_but_cannot_be_deployed() {
     let text = "services:
   a: {image: x, cpu_count: 2, volumes: [{type: image, source: y, target: /y}]}

@@ -66,7 +66,16 @@ pub fn complete(project: &Project, observed: &Observation, intent: Option<&Inten
                 if replicas > 1 && !is_global(service) {
                     return BTreeSet::new();
                 }
-                unnamed_data(project, service, observed)
+                let mut paths = unnamed_data(project, service, observed);
+                // No step copies the data of several hosts, so a global service keeps its anonymous volumes.
+                if is_global(service) && !intent.renews_volumes_of(&service.name) {
+                    for found in anonymous_volumes::with_data(observed, &service.name) {
+                        if !intent.start_empty().contains(&key(&service.name, &found.target)) {
+                            paths.remove(&found.target);
+                        }
+                    }
+                }
+                paths
             }
             _ if running.exists() => deployed(project, &service.name, observed),
             _ if service.replicas() > 1 => BTreeSet::new(),

@@ -10,6 +10,7 @@ use crate::plan_builder::PlanBuilder;
 use crate::resources::anonymous_volumes::{self, AnonymousData};
 use crate::running_service::RunningService;
 use crate::shell::word;
+use crate::swarm::service_changes::is_global;
 use crate::{Intent, backups};
 use hoist_compose::model::{Mount, MountKind, Project, Service};
 
@@ -36,10 +37,12 @@ pub(super) fn find(builder: &PlanBuilder<'_>, service: &Service) -> Vec<Hazard> 
         let is_copied = copies.iter().all(|copy| !copy.is_running) && source.as_ref().is_some_and(has_files);
         let is_given_up = source.as_ref().is_some_and(|source| intent.gives_up(source));
         // With several replicas, the file must first say what the volumes are.
-        if is_not_kept || is_copied || is_given_up || unnamed.contains(&path) {
+        if is_not_kept || is_copied || is_given_up || unnamed.contains(&path) && !is_global(service) {
             continue;
         }
-        let remedy = if copies.len() > 1 {
+        let remedy = if is_global(service) {
+            "copy what you need with `hoist cp` first".to_owned()
+        } else if copies.len() > 1 {
             format!(
                 "to keep the data of one replica, run `hoist scale {}=1`, and `hoist up` with one replica",
                 word(name)

@@ -8,6 +8,7 @@ use futures_util::StreamExt;
 use hoist_engine::containers::UploadedFile;
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{Engine, EngineError};
+use hoist_plan::data::disposable::is_disposable;
 
 const MARKER: &str = ".hoist-drill";
 
@@ -23,7 +24,10 @@ pub(super) async fn write(
     }
     let mounts = engine.inspect_container(&replica.id).await?.mounts.unwrap_or_default();
     let writable = mounts.into_iter().filter(|mount| mount.rw == Some(true));
-    let is_volume = |path: &String| replica.volumes.iter().any(|volume| volume.target == *path);
+    let is_volume = |path: &String| {
+        let mut volumes = replica.volumes.iter();
+        volumes.any(|volume| volume.target == *path && !(volume.is_anonymous() && is_disposable(path)))
+    };
     let paths: Vec<String> = (writable.filter_map(|mount| mount.destination))
         .filter(|path| is_volume(path) && !skipped.contains(&path.as_str()))
         .collect();

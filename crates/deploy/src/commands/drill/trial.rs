@@ -174,8 +174,13 @@ impl Trial<'_> {
             ));
         }
         for (service, measured) in &mut self.measured {
-            let substitutes = self.twin.substitutes.iter().filter(|(own, _)| own == service);
-            let skipped: Vec<&str> = substitutes.map(|(_, path)| path.as_str()).collect();
+            let not_kept = self
+                .twin
+                .project
+                .services
+                .get(service)
+                .map(|defined| &defined.shared_mounts);
+            let skipped: Vec<&str> = not_kept.into_iter().flatten().map(String::as_str).collect();
             for replica in replicas.of(service) {
                 let engine = &self.pool.engines.hosts[&replica.host];
                 measured.marked.extend(markers::write(engine, replica, &skipped).await?);

@@ -4,7 +4,7 @@
 //! `x-openstack` gets into it except names, counts, labels and the image of local hosts. So no
 //! later step can know the address of a real host or the name of a cloud.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use serde_json::{Map, Value, json};
@@ -28,9 +28,6 @@ pub struct Twin {
     pub project: Project,
     /// What differs from the real project, one sentence each.
     pub changes: Vec<String>,
-    /// Services and paths at which the real project has storage outside of its hosts. The twin has
-    /// anonymous volumes there, whose loss says nothing about the real project.
-    pub substitutes: BTreeSet<(String, String)>,
 }
 
 /// What the operator chooses.
@@ -79,11 +76,7 @@ pub fn of(real: &Project, options: &TwinOptions) -> Result<Twin, Vec<Diagnostic>
         places: real.places.clone(),
         ..hoist_compose::load(&request)?.project
     };
-    let mut twin = Twin {
-        project,
-        changes,
-        substitutes: BTreeSet::new(),
-    };
+    let mut twin = Twin { project, changes };
     twin.leave_out_services();
     twin.replace_volumes();
     twin.replace_external_objects();
@@ -223,12 +216,13 @@ impl Twin {
                 .retain(|text| hoist_compose::model::cinder::of_constraint(text).is_none());
             for mount in &mut service.mounts {
                 match &mut mount.kind {
-                    // A local volume would pin the service, which the real one is not.
+                    // A local volume would pin the service, which the real one is not. The loss of an anonymous one
+                    // says nothing about the real project.
                     MountKind::Volume { volume, subpath, .. } => {
                         let known = volume.as_ref().and_then(|key| project.volumes.get(key));
                         if known.is_some_and(|known| !known.is_local()) {
                             (*volume, *subpath, mount.read_only) = (None, None, false);
-                            self.substitutes.insert((service.name.clone(), mount.target.clone()));
+                            service.shared_mounts.push(mount.target.clone());
                         }
                     }
                     MountKind::Bind {
