@@ -57,11 +57,11 @@ async fn change(session: &mut Session, name: &str) -> Ending {
     session.command(name, work).await
 }
 
-/// Drops a command after 20 s, as a kill does.
+/// Drops a command after 28 s, as a kill does.
 async fn killed(session: &mut Session, work: impl AsyncFnOnce(&Operator) -> Result<(), DeployError>) {
     let cut = session.command("killed", async |operator| {
         assert!(
-            tokio::time::timeout(Duration::from_secs(20), work(operator))
+            tokio::time::timeout(Duration::from_secs(28), work(operator))
                 .await
                 .is_err()
         );
