@@ -81,7 +81,7 @@ impl StepContext {
         StepContext {
             containers: ContainerWatch::new(&project.name),
             working: CancellationToken::new(),
-            log_defaults: Arc::new(LogDefaults::new(&project.name, &engines, operator.events.clone())),
+            log_defaults: Arc::new(LogDefaults::new(&project.name, &engines)),
             project,
             engines,
             builder,

@@ -53,7 +53,7 @@ pub(crate) async fn create(context: &StepContext, planned: &ContainerPlan) -> Re
     let engine = context.engine(&planned.host)?;
     let report_progress = |progress| context.events.container(&planned.name, &planned.host, progress);
     report_progress(ContainerProgress::Creating);
-    let limited = Box::pin(super::log_limits::of_container(context, planned.clone())).await;
+    let limited = Box::pin(super::log_limits::of_container(context, planned.clone())).await?;
     let id = create_unstarted(context, engine, &limited, &planned.name, None).await?;
     report_progress(ContainerProgress::Created);
     start_and_wait(context, engine, &planned.service, &id, planned.must_be).await
@@ -79,7 +79,7 @@ pub(crate) async fn replace(
         ..
     } = replacement;
     let planned = container_request::as_replacement(&context.project.name, planned);
-    let planned = &Box::pin(super::log_limits::of_container(context, planned)).await;
+    let planned = &Box::pin(super::log_limits::of_container(context, planned)).await?;
     let report_progress = |progress| context.events.container(&planned.name, &planned.host, progress);
     report_progress(ContainerProgress::Recreate);
     let engine = context.engine(&planned.host)?;

@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 
 use crate::error::StepError;
 use crate::step_context::StepContext;
-use hoist_engine::error::Logged;
+use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::models::ServiceSpec;
 use hoist_engine::observation::{ObservedTask, TaskState};
 use hoist_plan::swarm::release::capacity;
@@ -16,21 +16,41 @@ use hoist_plan::{ContainerPlan, ServicePlan};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
 
-/// Sets or removes the limit of a service that has these tasks now. If a host does not answer, the service keeps what
-/// it has.
+/// Sets or removes the limit of a service. `tasks` is `None` for a new one.
+///
+/// # Errors
+///
+/// A host of a new service does not answer. An existing service then keeps what it has, so that a full disk prevents
+/// no rollback.
 pub(super) async fn of_service(
     context: &StepContext,
     planned: &ServicePlan,
-    tasks: &[ObservedTask],
+    tasks: Option<&[ObservedTask]>,
     spec: &mut ServiceSpec,
 ) -> Result<(), StepError> {
-    if !planned.release.limits_log || (!log_limit::is_set(spec) && are_limited_by_hosts(context, tasks).await) {
+    if !planned.release.limits_log
+        || (!log_limit::is_set(spec) && are_limited_by_hosts(context, tasks.unwrap_or_default()).await)
+    {
         return Ok(());
     }
     let nodes = context.log_defaults.nodes(context.manager()?).await?;
     let hosts = capacity::eligible(spec, nodes).into_iter();
     let answers = join_all(hosts.map(|node| context.log_defaults.of(node.host_name()))).await;
-    match answers.into_iter().collect::<Option<Vec<_>>>() {
+    let defaults = match answers.into_iter().collect::<Result<Option<Vec<_>>, _>>() {
+        Err(error) if tasks.is_some() => {
+            context.events.warn_with(
+                format!(
+                    "cannot tell whether the hosts of `{}` limit logs: {}",
+                    planned.service,
+                    cause_chain(&error)
+                ),
+                "Hoist asks again with the next change that replaces its replicas",
+            );
+            None
+        }
+        answers => answers?,
+    };
+    match defaults {
         Some(defaults) if log_limit::is_due(&defaults) => log_limit::set(spec),
         Some(defaults) if !defaults.is_empty() => log_limit::unset(spec),
         _ => {}
@@ -60,13 +80,16 @@ async fn default_of(context: &StepContext, task: &ObservedTask) -> Option<LogDef
 }
 
 /// Returns the container with the limit, if it needs one.
-pub(super) async fn of_container(context: &StepContext, mut planned: ContainerPlan) -> ContainerPlan {
+pub(super) async fn of_container(
+    context: &StepContext,
+    mut planned: ContainerPlan,
+) -> Result<ContainerPlan, StepError> {
     let config = &mut planned.body.host_config.get_or_insert_default().log_config;
     if context.engines.manager.is_some()
         && config.is_none()
-        && context.log_defaults.of(&planned.host).await == Some(LogDefault::Unlimited)
+        && context.log_defaults.of(&planned.host).await? == Some(LogDefault::Unlimited)
     {
         *config = Some(log_limit::of_container());
     }
-    planned
+    Ok(planned)
 }

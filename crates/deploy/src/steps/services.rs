@@ -36,7 +36,7 @@ pub(crate) fn create<'a>(context: &'a StepContext, planned: &'a ServicePlan) -> 
         Box::pin(release::add_quick_checks(context, planned, &mut spec)).await?;
         object_ids::fill_in(manager, &planned.service, &mut spec).await?;
         let credentials = context.credentials.for_service(&spec).await;
-        Box::pin(log_limits::of_service(context, planned, &[], &mut spec)).await?;
+        Box::pin(log_limits::of_service(context, planned, None, &mut spec)).await?;
         Box::pin(stop_first::before_creation(context, planned)).await?;
         // Ctrl-C also ends a credential helper. Without credentials, hosts could not pull the image.
         context.check_interrupt()?;
@@ -109,7 +109,7 @@ fn apply<'a>(
             }
         };
         let mut before = tasks().await?;
-        Box::pin(log_limits::of_service(context, planned, &before, &mut spec)).await?;
+        Box::pin(log_limits::of_service(context, planned, Some(&before), &mut spec)).await?;
         let is_changing = before.iter().any(ObservedTask::is_stopping);
         *before_stop = Box::pin(stop_first::before_update(context, planned, &spec, id, &before)).await?;
         if before.iter().any(is_surplus) {

@@ -9,13 +9,13 @@ use crate::commands::selection::unless_failed;
 use crate::error::DeployError;
 use crate::event::ImageProgress;
 use crate::operator::Operator;
-use crate::state::brought_images;
 use hoist_compose::Project;
+use hoist_engine::error::unless_missing;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{Engine, EngineError, Engines, ImageName, Observation, RetryPolicy, labels, retry};
 use hoist_plan::DownPlanOptions;
 use hoist_plan::operations::revision::{self, AppliedService};
-use hoist_plan::resources::images;
+use hoist_plan::resources::{images, own_names};
 
 /// Retries of the removal. A host removes the containers of a Swarm service shortly after they
 /// stop.
@@ -129,18 +129,31 @@ async fn remove_on(
     services: &[ObservedService],
     in_pool: bool,
 ) -> Result<bool, EngineError> {
-    let id = ImageName::parse(&engine.inspect_image(name).await?.id.unwrap_or_default());
+    let found = engine.inspect_image(name).await?;
+    let id = ImageName::parse(&found.id.unwrap_or_default());
     // A replica of another service may move to this host, and no registry may have the image.
     let mut needed = services.iter().filter_map(images::image_of);
     if needed.any(|image| image == id || image.as_str() == name) {
         return Ok(false);
     }
+    // The marks go first. With them, the engine would take the name from an image in use, and after an interruption
+    // no name would lead to the image.
+    let mut marks = found.repo_tags.unwrap_or_default();
+    marks.retain(|tag| tag != name && own_names::is_mark(tag, id.as_str()));
     let passes = |error: &EngineError| in_pool && error.is_conflict();
-    match retry(CONTAINERS_REMOVED, passes, || engine.remove_image(name, false)).await {
-        Err(error) if error.is_conflict() => Ok(false),
-        Err(error) => Err(error),
-        Ok(()) => brought_images::remove_if_only_marked(engine, id.as_str())
-            .await
-            .map(|()| true),
+    let remove_all = || async {
+        for reference in marks.iter().map(String::as_str).chain([name]) {
+            unless_missing(engine.remove_image(reference, false).await)?;
+        }
+        Ok::<_, EngineError>(())
+    };
+    let is_removed = match retry(CONTAINERS_REMOVED, passes, remove_all).await {
+        Err(error) if error.is_conflict() => false,
+        outcome => outcome.map(|()| true)?,
+    };
+    // An image that stays, also under another name, must still be pruned one day.
+    for mark in &marks {
+        unless_missing(engine.tag(id.as_str(), &ImageName::parse(mark)).await)?;
     }
+    Ok(is_removed)
 }
