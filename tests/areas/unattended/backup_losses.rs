@@ -200,7 +200,7 @@ fn backups_outlast_rollbacks_and_deleted_volumes() {
     let silent = with_one_volume().replace("init: true", "init: true\n    x-backup: {dump: 'true'}");
     write(&lab, repository, NEVER, &silent);
     lab.hoist("up");
-    lab.run("backup now").fails(32, &["has printed nothing"]);
+    assert_has(&lab.run("backup now").exits(32).output(), &["has printed nothing"]);
     assert_eq!(lab.list("backup").len(), 3);
 }
 

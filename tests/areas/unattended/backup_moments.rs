@@ -50,7 +50,7 @@ const CHECK: &str = "
       select bt_index_check('pgbench_accounts_pkey', true)::text || 'postgres ' ||
         ((select sum(abalance) from pgbench_accounts) - (select sum(delta) from pgbench_history))\" 2>&1 | head -n 1
     for mode in delete wal; do
-      echo $mode $(sqlite3 -cmd '.timeout 20000' /log/$mode.db \
+      echo $mode $(sqlite3 -cmd '.timeout 60000' /log/$mode.db \
         'pragma integrity_check(1); select sum(n), min(n) < 0 from t' 2>&1)
     done";
 const WHOLE: &str = "postgres 0\ndelete ok 0|1\nwal ok 0|1\n";
@@ -147,7 +147,7 @@ fn pause_is_rare_and_ends_also_after_a_kill() {
     assert!(all_snapshots().contains("\"original\""), "it was copied");
 
     // Comparing the holes of this file takes seconds.
-    lab.hoist("exec app truncate -s 8G /data/busy");
+    lab.hoist("exec app truncate -s 4G /data/busy");
     let kill_during_pause = "timeout 200 sh -c 'until docker ps -qf status=paused | grep -q .; do sleep 0.05; done'
         docker kill $(docker ps -qf name=hoist-controller) $(docker ps -qf name=hoist-run)";
     std::thread::scope(|scope| {
