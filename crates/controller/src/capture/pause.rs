@@ -15,6 +15,7 @@ use hoist_engine::{Engine, EngineError, backups, labels, models};
 
 /// The first argument of the guard's program.
 pub(super) const GUARD: &str = "resume";
+const PAUSE_ATTEMPTS: u32 = 5;
 
 pub(super) struct Pause<'a> {
     engine: &'a Engine,
@@ -38,11 +39,7 @@ impl<'a> Pause<'a> {
         };
         let began = Instant::now();
         for writer in &writers {
-            match engine.pause_container(&writer.id).await {
-                // It has ended in the meantime.
-                Err(error) if error.is_not_found() || error.is_conflict() => {}
-                paused => paused?,
-            }
+            pause(engine, &writer.id).await?;
         }
         Ok(Pause {
             engine,
@@ -66,6 +63,19 @@ impl<'a> Pause<'a> {
             writeln!(io::stdout(), "paused `{name}` for {seconds:.2} s")?;
         }
         Ok(is_in_time)
+    }
+}
+
+/// On a busy host with cgroup version 1, the runtime sometimes gives up with "unable to freeze".
+async fn pause(engine: &Engine, id: &str) -> Result<(), EngineError> {
+    let mut attempt = 1;
+    loop {
+        match engine.pause_container(id).await {
+            // It has ended in the meantime.
+            Err(error) if error.is_not_found() || error.is_conflict() => return Ok(()),
+            Err(_) if attempt < PAUSE_ATTEMPTS => attempt += 1,
+            paused => return paused,
+        }
     }
 }
 
