@@ -115,6 +115,11 @@ fn guide_upgrades_postgres_from_15_to_17_and_back() {
     );
     assert_eq!(version_that_gets_orders(&project, 1000), "15");
 
+    let file = std::fs::read_to_string(project.path("compose.yaml")).unwrap();
+    project.compose(&file.replace("postgres:15\n    volumes", "postgres:17\n    volumes"));
+    project.run(&["up"]).fails(12, &["Upgrade PostgreSQL"]);
+    project.compose(&file);
+
     let former = upgrade(&project);
     write_file(&project, '+');
     follow(&project, "Go back");

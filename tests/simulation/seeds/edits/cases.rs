@@ -80,7 +80,8 @@ fn data_never_has_two_servers() {
     let cases: &[Case] = &[
         ("renamed service", DATABASE, &[(Edit(ServiceName), Done), (Rollback, Done)]),
         ("renamed containers", containers(DATABASE), &[(Edit(ServiceName), Done), (Rollback, Done)]),
-        ("renamed in a clone", DATABASE, &[(Step::UpFromClone, Done), (Edit(Variable), Done), (Edit(ServiceName), Done)]),
+        // With another folder and no service in common, it may be another file of the project.
+        ("renamed in a clone", DATABASE, &[(Step::UpFromClone, Done), (Edit(ServiceName), Refused)]),
         ("renamed project, same volume", FIXED_NAME, &[(Edit(ProjectName), Refused)]),
         ("second server", DATABASE, &[(Scale(2), Refused), (Edit(Replicas(2)), Refused)]),
         ("second container", containers(DATABASE), &[(Scale(2), Refused)]),

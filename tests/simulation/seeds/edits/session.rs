@@ -321,6 +321,7 @@ impl Session {
             self.pool
                 .with(|state| state.write_in_container(replica.host, &replica.id, &path, &row));
             self.rows.push(row);
+            self.write_version(replica);
         }
         for Container { id, host, service, .. } in &replicas {
             self.reads += self.rows.len() as u64;
@@ -337,6 +338,20 @@ impl Session {
             }
         }
         Ok(())
+    }
+
+    /// PostgreSQL writes its major version to a new folder of data.
+    fn write_version(&self, replica: &Container) {
+        if !self.file.is_database {
+            return;
+        }
+        let major = self.file.major;
+        let path = format!("{}/PG_VERSION", self.file.target());
+        self.pool.with(|state| {
+            if state.read_in_container(replica.host, &replica.id, &path).is_none() {
+                state.write_in_container(replica.host, &replica.id, &path, &format!("{major}\n"));
+            }
+        });
     }
 
     /// Returns the running replicas of the project, also those of a former name of its service.
