@@ -106,6 +106,7 @@ async fn change(case: &Case, runtime: Runtime) -> Result<(), String> {
         .map_err(|error| failed("first deployment", error.to_string()))?;
     let options = UpOptions {
         recreate_volumes: true,
+        start_empty: vec!["data".to_owned()],
         ..UpOptions::default()
     };
     let planned = up_with(&running, &after, &options).await;

@@ -70,7 +70,15 @@ impl<'a> Run<'a> {
         let prepared = Box::pin(self.prepare_images(survey, pool)).await?;
         loop {
             let (mut observed, volumes) = Box::pin(self.observe(&prepared)).await?;
-            let (session, unpulled) = Box::pin(self.inspect(&prepared, &mut observed)).await?;
+            let changing = self.may_change(&prepared, &observed).await;
+            // A pull changes a host.
+            if planning::pulls(&changing) && !self.is_dry_run() && std::mem::take(&mut self.locks_late) {
+                match self.lock(&prepared.pool).await? {
+                    Acquisition::AtOnce => continue,
+                    Acquisition::AfterWaiting => return Ok(None),
+                }
+            }
+            let (session, unpulled) = Box::pin(self.inspect(&prepared, &mut observed, changing)).await?;
             let mut change = Box::pin(self.plan(&session, &observed, volumes)).await?;
             if self.has_put_off_the_lock(&session, &observed, &change.planned).await {
                 match self.lock(&session.pool).await? {

@@ -2,7 +2,7 @@
 
 mod addresses;
 mod certificates;
-mod inspection;
+pub(crate) mod inspection;
 pub(crate) mod promoted;
 mod pull_policies;
 mod read_back;

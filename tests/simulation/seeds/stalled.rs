@@ -77,7 +77,8 @@ fn up_does_not_wait_for_a_late_restart_on_a_taken_port() {
 
 #[test]
 fn up_names_the_rate_limit_that_keeps_hosts_from_pulling() {
-    let services = "services: {web: {image: nginx}}";
+    // `up` has pulled the image on one host before.
+    let services = "services: {web: {image: nginx, deploy: {replicas: 3}}}";
     let on_engine_29 = |state: &mut State| {
         for host in HOSTS {
             state.set_api_version(host, "1.55").unwrap();

@@ -7,12 +7,18 @@ use super::volume_changes::VolumeChanges;
 use super::{Planned, Run, address, dns_records, environments, former_backups, monitored, port_rules};
 use crate::error::DeployError;
 use crate::session::Session;
+use crate::session::inspection::Changing;
 use crate::state::paused_for_save;
 use crate::steps::host_paths;
 use hoist_engine::Observation;
 use hoist_plan::operations::cloud_volumes::relabel;
 use hoist_plan::swarm::trial;
 use hoist_plan::{Action, Note};
+
+/// Returns whether [`Run::inspect`] may pull an image.
+pub(super) fn pulls(changing: &[Changing<'_>]) -> bool {
+    changing.iter().any(|(_, next)| next.is_pulled)
+}
 
 impl<'a> Run<'a> {
     pub(super) async fn observation(&self, session: &Session) -> Result<Observation, DeployError> {
@@ -50,21 +56,25 @@ impl<'a> Run<'a> {
         Ok((observed, volumes))
     }
 
+    pub(super) async fn may_change<'b>(&self, session: &'b Session, observed: &Observation) -> Vec<Changing<'b>> {
+        match (self.description.observes, self.description.intent) {
+            (Observes::Everything, Some(intent)) => session.may_change(observed, intent).await,
+            _ => Vec::new(),
+        }
+    }
+
     /// Returns the session for the other stages, whose project has its implicit volumes, and the error of an image that
     /// cannot be pulled.
     pub(super) async fn inspect(
         &mut self,
         session: &Arc<Session>,
         observed: &mut Observation,
+        changing: Vec<Changing<'_>>,
     ) -> Result<(Arc<Session>, Option<DeployError>), DeployError> {
         if !matches!(self.description.observes, Observes::Everything) {
             return Ok((Arc::clone(session), None));
         }
-        let mut changing = Vec::new();
-        if let Some(intent) = self.description.intent {
-            changing = session.may_change(observed, intent).await;
-        }
-        if changing.iter().any(|(_, next)| next.is_pulled) {
+        if pulls(&changing) {
             self.list_images(session).await;
         }
         let inspecting = session.inspect(observed, self.description.intent, changing);

@@ -22,6 +22,9 @@ use hoist_plan::resources::images::ImageOptions;
 use hoist_plan::resources::next_image::NextImage;
 use hoist_plan::resources::platforms;
 
+/// A service that a command may change, with its next image.
+pub(crate) type Changing<'a> = (&'a Service, NextImage);
+
 /// The result of [`Session::inspect`].
 pub(crate) struct Inspected {
     /// The session whose project has its implicit volumes, if it lacked any.
@@ -31,9 +34,9 @@ pub(crate) struct Inspected {
 }
 
 impl Session {
-    /// Returns the services of a pool that an intent may change, each with its next image. It leaves out those of an
-    /// `up` with nothing to do, so that this needs no call.
-    pub(crate) async fn may_change(&self, observed: &Observation, intent: &Intent) -> Vec<(&Service, NextImage)> {
+    /// Returns the services of a pool that an intent may change. It leaves out those of an `up` with nothing to do, so
+    /// that this needs no call.
+    pub(crate) async fn may_change(&self, observed: &Observation, intent: &Intent) -> Vec<Changing<'_>> {
         let project = &*self.project;
         if !observed.target().is_cluster() {
             return Vec::new();
@@ -60,7 +63,7 @@ impl Session {
         &self,
         observed: &mut Observation,
         intent: Option<&Intent>,
-        changing: Vec<(&Service, NextImage)>,
+        changing: Vec<Changing<'_>>,
     ) -> Result<Inspected, DeployError> {
         let mut by_image: BTreeMap<&ImageName, (&Service, &NextImage)> = BTreeMap::new();
         for (service, next) in &changing {

@@ -21,7 +21,8 @@ pub(crate) const WITH_ORIGINS: u32 = 7;
 /// The format of a pool whose `ssh` hosts close the ports of the cluster. Older versions would remove these
 /// rules, and could add no host until then.
 pub(crate) const WITH_CLOSED_PORTS: u32 = 10;
-/// The format of a pool with implicit volumes. Older versions would start their services without them.
+/// The format of a pool with implicit volumes, or whose revisions have `prune: false`. Older versions would start
+/// services without the first, and fail to load the second.
 pub(crate) const WITH_IMPLICIT_VOLUMES: u32 = 13;
 /// The newest format that this version reads and writes.
 const KNOWN: u32 = WITH_IMPLICIT_VOLUMES;

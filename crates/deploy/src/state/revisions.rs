@@ -139,6 +139,9 @@ impl Revisions {
                 if has_command || !revision.promoted.is_empty() || !revision.decrypted.is_empty() {
                     super::format::raise(manager, super::format::WITH_ORIGINS).await?;
                 }
+                if revision.applied.project.contains("\n  prune: false\n") {
+                    super::format::raise(manager, super::format::WITH_IMPLICIT_VOLUMES).await?;
+                }
                 let names: Vec<&str> = objects(&revision.applied).collect();
                 let mut labels = BTreeMap::from([
                     (labels::REVISION.to_owned(), self.project.clone()),

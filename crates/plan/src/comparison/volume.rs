@@ -16,10 +16,11 @@ const RULES: &[FieldRule] = &[
 
 /// Returns the differences between an existing volume and the definition in the file.
 pub(crate) fn differences(existing: &ObservedVolume, wanted: &hoist_compose::model::Volume) -> Vec<Difference> {
-    let own = |label: &str| super::is_own_label(label) || label == "com.docker.volume.anonymous";
-    let labels: HashMap<&String, &String> = existing.labels.iter().filter(|(label, _)| !own(label)).collect();
+    let is_added = |label: &str| super::is_own_label(label) || label == "com.docker.volume.anonymous";
+    let labels: HashMap<&String, &String> = existing.labels.iter().filter(|(label, _)| !is_added(label)).collect();
     let existing = json!({"Driver": existing.driver, "Options": existing.options, "Labels": labels});
-    let wanted = json!({"Driver": wanted.driver, "Options": wanted.driver_opts, "Labels": wanted.labels});
+    let labels: HashMap<&String, &String> = wanted.labels.iter().filter(|(label, _)| !is_added(label)).collect();
+    let wanted = json!({"Driver": wanted.driver, "Options": wanted.driver_opts, "Labels": labels});
     let read = |volume| Attributes::of(volume, RULES, Consequence::NeedsConsent);
     read(&existing).differences_to(&read(&wanted), &|_| true)
 }

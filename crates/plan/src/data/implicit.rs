@@ -49,6 +49,21 @@ pub fn owner(volume: &ObservedVolume) -> Option<&str> {
     volume.labels.get(labels::IMPLICIT).map(String::as_str)
 }
 
+/// Returns the implicit volumes at a path whose services are no longer in the file, whether these still run or not.
+pub(crate) fn abandoned<'a>(project: &Project, observed: &'a Observation, path: &str) -> Vec<&'a str> {
+    let is_abandoned = |volume: &&ObservedVolume| {
+        let (Some(service), Some(key)) = (owner(volume), volume.labels.get(labels::VOLUME)) else {
+            return false;
+        };
+        volume.labels.get(labels::PROJECT) == Some(&project.name)
+            && !project.services.contains_key(service)
+            && !project.disabled.contains(&service.to_owned())
+            && path_in(key, service) == Some(normal_path(path))
+    };
+    let volumes = observed.volumes.iter().filter(is_abandoned);
+    volumes.map(|volume| volume.name.as_str()).collect()
+}
+
 /// Returns the project with its implicit volumes; `None` if it lacks none.
 ///
 /// A service that the command does not give the file's definition keeps those that it has.

@@ -104,6 +104,8 @@ fn former_data(builder: &PlanBuilder<'_>, service: &Service, mount: &Mount, new:
             let written = written.filter(|written| written.is_at(&mount.target) && is_left(written.name));
             names.extend(written.map(|written| written.name));
         }
+        let abandoned = implicit::abandoned(project, observed, &mount.target);
+        names.extend(abandoned.into_iter().filter(|name| is_left(name)));
         if let Intent::Replace { replacement, .. } = builder.intent() {
             let written = RunningService::of(observed, &replacement.old).written().into_iter();
             let is_implicit = |name: &str| {

@@ -276,9 +276,12 @@ impl State {
         let images = &mut self.hosts[host].images;
         match last {
             true => images.retain(|image| image.id != id),
-            false => images
-                .iter_mut()
-                .for_each(|image| image.tags.retain(|tag| *tag != listed)),
+            false => {
+                for image in images {
+                    image.tags.retain(|tag| *tag != listed);
+                    image.digests.retain(|digest| *digest != listed);
+                }
+            }
         }
         SimulatedResponse::ok(json!([{ "Untagged": listed }]))
     }

@@ -47,6 +47,7 @@ fn anonymous_volumes_keep_their_data() {
         ("image gains a VOLUME", NOWHERE, &[(Edit(StoreIn(Storage::OfImage)), Done), (Rollback, Done), (Up, Done)]),
         ("file gains a named volume", OF_IMAGE, &[(Edit(StoreIn(Storage::Named)), Refused), (Accept, Done)]),
         ("renamed service without a named volume", ANONYMOUS, &[(Edit(ServiceName), Refused), (Accept, Done)]),
+        ("renamed in a clone", OF_IMAGE, &[(Step::UpFromClone, Done), (Edit(ServiceName), Refused)]),
         ("containers", containers(ANONYMOUS), &[(Edit(Variable), Done), (Crash, Done), (Drain, Done)]),
         ("other runtime", containers(OF_IMAGE), &[(Edit(Runtime), Done), (Rollback, Done)]),
     ];

@@ -189,6 +189,8 @@ async fn follow_hints(session: &mut Session, way_on: Step) -> Result<(), String>
             (Some(host), _) => Step::Activate(host),
             (_, Some(host)) if error != last => Step::Move(session.scenario.volumes()[0], host),
             _ if error.contains("a restore has not finished") => Step::Restore,
+            // `down --volumes` was interrupted.
+            _ if error.contains("was deleted on") && error != last => Step::DownWithVolumes,
             _ if error.contains("which is gone") && session.has_erased => {
                 if error == last {
                     Step::StartEmpty

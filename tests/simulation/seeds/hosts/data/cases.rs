@@ -255,8 +255,13 @@ fn silent_host_is_not_taken_for_empty() {
 #[test]
 fn written_copies_of_spread_replicas_are_data() {
     story_from(&EMPTY_POOL, ProjectFolder, async |session| {
-        session.services = "db: {<<: *all, volumes: ['./data:/one'], deploy: {replicas: 2}}".to_owned();
+        // Former versions have spread such replicas.
+        let mount = "{type: bind, source: ./data, target: /one, x-shared: true}";
+        session.services = format!("db: {{<<: *all, volumes: [{mount}], deploy: {{replicas: 2}}}}");
         session.markers = Markers::new(2, &[]);
+        session.succeed(&[Step::Up]).await;
+        forget_records(session);
+        session.services = session.services.replace(", x-shared: true", "");
         session.succeed(&[Step::Up, Step::Save]).await;
         let (hosts, project) = (hosts_of_db(session), session.project());
         assert_ne!(hosts[0], hosts[1]);
@@ -275,13 +280,18 @@ fn written_copies_of_spread_replicas_are_data() {
 }
 
 #[test]
-fn more_replicas_spread_only_if_nothing_was_written() {
+fn more_replicas_spread_only_if_they_cannot_write() {
     story(ProjectFolder, async |session| {
         session.succeed(&[Step::Scale(2), Step::Up]).await;
         assert_eq!(hosts_of_db(session), ["lab-1", "lab-1"]);
     });
     story_from(&EMPTY_POOL, ProjectFolder, async |session| {
         session.services = "db: {image: nginx, volumes: ['./site:/site']}".to_owned();
+        session.succeed(&[Step::Up, Step::Scale(3)]).await;
+        assert_eq!(hosts_of_db(session), ["lab-1"; 3]);
+    });
+    story_from(&EMPTY_POOL, ProjectFolder, async |session| {
+        session.services = "db: {image: nginx, volumes: ['./site:/site:ro']}".to_owned();
         session.succeed(&[Step::Up, Step::Scale(3)]).await;
         assert_eq!(hosts_of_db(session), HOSTS);
     });
@@ -312,16 +322,16 @@ fn each_replica_returns_to_the_volume_of_its_host() {
 }
 
 #[test]
-fn plan_names_the_same_folder_and_new_host_paths() {
+fn plan_names_new_host_paths() {
     story(Containers, async |session| {
         let renamed = deploy::load_as("store", &session.file(None).replace("/srv/db", "/srv/new"));
         let planning = session.command("plan", async |operator| {
-            let plan = plan_up::plan(&renamed, operator, &(&UpOptions::default()).into(), |_| ()).await?;
+            let options = UpOptions {
+                is_second_project: true,
+                ..UpOptions::default()
+            };
+            let plan = plan_up::plan(&renamed, operator, &(&options).into(), |_| ()).await?;
             let notes = format!("{:?}", Vec::from_iter(plan.notes.iter().map(|note| &note.message)));
-            assert!(
-                notes.contains("already deployed as project `shop`, with volume `data`"),
-                "{notes}"
-            );
             assert!(
                 notes.contains("`/srv/new` is created as an empty folder on lab-1"),
                 "{notes}"
@@ -332,29 +342,48 @@ fn plan_names_the_same_folder_and_new_host_paths() {
     });
 }
 
+#[test]
+fn tmp_record() {
+    story_from(&EMPTY_POOL, Chain, async |session| {
+        session.services = "db: {<<: *all, volumes: [/one]}".to_owned();
+        session.succeed(&[Step::Up, Step::Save]).await;
+        std::fs::copy(session.state.path().join(backups::FILE), "/tmp/format-4.age").unwrap();
+    });
+}
+
+#[test]
+fn recorded_backup_restores_an_implicit_volume() {
+    story_from(&EMPTY_POOL, Chain, async |session| {
+        session.services = "db: {<<: *all, volumes: [/one]}".to_owned();
+        restore_recorded(session, 4).await;
+        session.succeed(&[Step::Up, Step::Down, Step::Up]).await;
+    });
+}
+
+/// Restores a pool from the recorded file of a format. Its replicas must find their markers.
+async fn restore_recorded(session: &mut Session, format: u32) {
+    let file = session.state.path().join(backups::FILE);
+    let recorded = format!("tests/simulation/seeds/recorded_backups/format-{format}.age");
+    std::fs::copy(recorded, &file).unwrap();
+    let inventory = restore::check(&file, &backups::identities()).await.unwrap();
+    assert_eq!(inventory.format, format);
+    let project = session.project();
+    let restoring = session.command("restore", async |operator| {
+        backups::restore_own(&project, operator).await
+    });
+    assert_eq!(restoring.await, Ending::Succeeded);
+    let reads = session.machines.pool.with(|state| state.marker_reads().to_vec());
+    assert!(!reads.is_empty());
+    session.markers = Markers::restored(&reads);
+}
+
 /// The files are the backups of [`DataScenario::start`]. That of format 1 is from a version without
 /// pins.
 #[test]
 fn recorded_backups_restore_a_pool_or_a_volume() {
     for (format, scenario) in [(1, ProjectFolder), (2, Chain)] {
         story_from(&EMPTY_POOL, scenario, async |session| {
-            let file = session.state.path().join(backups::FILE);
-            std::fs::copy(
-                format!("tests/simulation/seeds/recorded_backups/format-{format}.age"),
-                &file,
-            )
-            .unwrap();
-            assert_eq!(
-                restore::check(&file, &backups::identities()).await.unwrap().format,
-                format
-            );
-            let project = session.project();
-            let restoring = session.command("restore", async |operator| {
-                backups::restore_own(&project, operator).await
-            });
-            assert_eq!(restoring.await, Ending::Succeeded);
-            let reads = session.machines.pool.with(|state| state.marker_reads().to_vec());
-            session.markers = Markers::restored(&reads);
+            restore_recorded(session, format).await;
             session
                 .succeed(&[Step::Erase(session.host_of_db()), Step::Restore])
                 .await;

@@ -120,7 +120,11 @@ fn saved_pool_gets_its_jobs_and_backups_back() {
         assert_eq!(lab.changes(), changes);
         // The revision of this command takes the rest from the one before.
         lab.write(&DB.replace("17", "18"), "");
-        assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
+        let options = UpOptions {
+            keep_orphans: true,
+            ..UpOptions::default()
+        };
+        assert_eq!(lab.up(options).await, Ending::Succeeded);
         let project = Arc::clone(&lab.project);
         assert_eq!(
             lab.session
