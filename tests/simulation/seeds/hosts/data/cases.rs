@@ -343,15 +343,6 @@ fn plan_names_new_host_paths() {
 }
 
 #[test]
-fn tmp_record() {
-    story_from(&EMPTY_POOL, Chain, async |session| {
-        session.services = "db: {<<: *all, volumes: [/one]}".to_owned();
-        session.succeed(&[Step::Up, Step::Save]).await;
-        std::fs::copy(session.state.path().join(backups::FILE), "/tmp/format-4.age").unwrap();
-    });
-}
-
-#[test]
 fn recorded_backup_restores_an_implicit_volume() {
     story_from(&EMPTY_POOL, Chain, async |session| {
         session.services = "db: {<<: *all, volumes: [/one]}".to_owned();
