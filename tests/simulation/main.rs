@@ -213,7 +213,9 @@ async fn exited_replica_is_not_up_although_its_task_runs() {
     let deploy = async |answer| {
         let simulation = Simulation::cluster(&["lab-1"]).await;
         simulation.change(|state| state.answer_instead("lab-1", "GET /containers/*/json", usize::MAX, answer));
-        up_within(&simulation, "services: {web: {image: nginx}}", Duration::from_secs(3)).await
+        // Without `logging`, Hoist would inspect a container of its own first.
+        let file = "services: {web: {image: nginx, logging: {driver: local}}}";
+        up_within(&simulation, file, Duration::from_secs(3)).await
     };
     let failure = deploy(Ok(json!({"State": {"Running": false}}))).await;
     let failure = failure.unwrap_err().to_string();

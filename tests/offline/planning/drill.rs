@@ -22,7 +22,7 @@ services:
     image: shop/web:1
     build: {context: ., tags: ['shop/web:latest']}
     ports: ['203.0.113.7:80:80']
-    volumes: ['uploads:/uploads', '/srv/real:/real']
+    volumes: ['uploads:/uploads', '/srv/real:/real:ro']
     logging: {driver: gelf, options: {gelf-address: 'udp://203.0.113.9:12201'}}
     deploy: {replicas: 12, placement: {constraints: [node.labels.disk == ssd]}}
     depends_on: [report]

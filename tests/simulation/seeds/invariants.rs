@@ -14,6 +14,10 @@ use super::files::HOSTS;
 use super::scenarios::{Prepared, Scenario};
 use super::{backups, observed};
 
+/// The helper that shows the log settings of a host for `shop`. If a fault hides its host, an update continues with a
+/// warning, and the next one replaces the helper.
+const LOG_HELPER: &str = "hoist-folder-659ba3ab2692";
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Invariant {
     /// Each command ends.
@@ -173,6 +177,9 @@ impl<'a> Checks<'a> {
             let needed = self.pool.with(needed_configs);
             expected.retain(|title, _| !title.starts_with("config shop_"));
             expected.extend(needed.into_iter().map(|name| (format!("config {name}"), 1.into())));
+        }
+        if !self.pool.injected().is_empty() {
+            found.retain(|title, _| !title.contains(LOG_HELPER));
         }
         let is_surplus = |title: &String, _: &mut Value| {
             !expected.contains_key(title) && !title.starts_with("service ") && !title.starts_with("node ")

@@ -42,7 +42,7 @@ enum Subject {
     Nothing,
     /// A lock or an audit record. A command that cannot get the lock writes these too.
     Lock,
-    /// Revisions, the places of data, and the storage format.
+    /// Revisions, the versions before upgrades, the places of data, and the storage format.
     Record,
     /// A service of a project or one of its containers, by its name in the file.
     Service(String),
@@ -187,7 +187,7 @@ fn by_name(list: &str, name: &str) -> Subject {
         ["hoist", "lock" | "audit", ..] => Subject::Lock,
         [
             "hoist",
-            "revision" | "failed" | "data" | "format" | "moved" | "paused",
+            "revision" | "before" | "failed" | "data" | "format" | "moved" | "paused",
             ..,
         ] => Subject::Record,
         ["hoist", "dns"] => Subject::Dns,

@@ -224,7 +224,7 @@ impl PlanBuilder<'_> {
     }
 
     pub(crate) fn has_removals(&self, service: &str) -> bool {
-        self.steps.removals.contains_key(service)
+        self.steps.removals.get(service).is_some_and(|steps| !steps.is_empty())
     }
 
     /// Adds the removal of a container, unless the plan has it.
