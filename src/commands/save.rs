@@ -15,7 +15,6 @@ use crate::ui::backup as shown;
 use crate::ui::output::Output;
 use hoist_deploy::commands::save::{self, SaveOptions};
 use hoist_deploy::commands::save_file::file::Recipients;
-use hoist_plan::shell::word;
 
 /// Save all projects of the pool, with their data, in one encrypted file.
 ///
@@ -54,25 +53,6 @@ pub struct SaveArguments {
     lock: LockArguments,
 }
 
-impl SaveArguments {
-    /// Returns the command without `--without`.
-    fn command(&self) -> String {
-        let mut command = format!("hoist save {}", word(&self.backup.to_string_lossy()));
-        for recipient in &self.recipient {
-            command += &format!(" --recipient {}", word(recipient));
-        }
-        if let Some(path) = &self.passphrase_file {
-            command += &format!(" --passphrase-file {}", word(&path.to_string_lossy()));
-        }
-        for (option, is_set) in [(" --live", self.live), (" --skip-unreachable", self.skip_unreachable)] {
-            if is_set {
-                command += option;
-            }
-        }
-        command
-    }
-}
-
 /// Finds the pool by a project's name or Compose file, and saves it.
 pub async fn save(arguments: SaveArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let recipients = match &arguments.passphrase_file {
@@ -87,7 +67,6 @@ pub async fn save(arguments: SaveArguments, settings: &Settings, output: &Output
         live: arguments.live,
         skip_unreachable: arguments.skip_unreachable,
         without: arguments.without.clone(),
-        command: arguments.command(),
     };
     if settings.dry_run {
         let pool = hoist_deploy::pool::reached(&project, &settings.read_only_operator(output)).await?;

@@ -110,6 +110,12 @@ pub enum Acceptance {
         /// A command with the option that names the loss, such as `hoist up --start-empty data`.
         command: String,
     },
+    /// A single loss, in a command whose arguments are too long for a hint.
+    Addition {
+        purpose: String,
+        /// Such as `--without shop_media`.
+        options: String,
+    },
 }
 
 impl Acceptance {
@@ -169,6 +175,7 @@ impl fmt::Display for Acceptance {
         match self {
             Acceptance::Line { purpose, line, within } => write!(f, "{purpose}, add `{line}` to {within}"),
             Acceptance::Option { purpose, command } => write!(f, "{purpose}, run `{command}`"),
+            Acceptance::Addition { purpose, options } => write!(f, "{purpose}, add `{options}` to the command"),
         }
     }
 }

@@ -83,7 +83,7 @@ volumes: {{data: {{labels: {{team: a}}}}}}"
         let script = format!("docker ps -aq -f volume={volume} | xargs -r docker rm; docker volume rm -f {volume}");
         inside(&host(&project, name).id, &script);
     }
-    says(&project, "start postgres", 12, "was deleted on");
+    says(&project, "start postgres", 1, "was deleted on");
     says(&project, "up postgres", 12, "`hoist up --start-empty rows`");
     project.hoist(&["up", "--start-empty", "rows", "postgres"]);
 

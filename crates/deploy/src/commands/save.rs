@@ -52,8 +52,6 @@ pub struct SaveOptions {
     pub skip_unreachable: bool,
     /// The data to leave out: names of volumes, paths of hosts, or `PROJECT/SERVICE:PATH`.
     pub without: Vec<String>,
-    /// The command with all other options, for hints.
-    pub command: String,
 }
 
 /// Saves the pool of `member`, and returns what the file contains.

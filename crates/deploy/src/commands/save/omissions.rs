@@ -46,18 +46,16 @@ impl Saving<'_> {
         if self.omissions.is_empty() {
             return Ok(());
         }
-        let mut command = self.options.command.clone();
-        for name in self.options.without.iter().chain(self.omissions.keys()) {
-            command += &format!(" --without {}", word(name));
-        }
+        let names = self.omissions.keys();
+        let options: Vec<String> = names.map(|name| format!("--without {}", word(name))).collect();
         let hazards = self.omissions.values().map(|omission| {
             let hazard = Hazard {
                 path: omission.path.clone(),
                 harm: format!("the file would lack {}", omission.what_and_why),
                 remedy: omission.remedy.clone(),
-                acceptance: Some(Acceptance::Option {
+                acceptance: Some(Acceptance::Addition {
                     purpose: "to save the rest".to_owned(),
-                    command: command.clone(),
+                    options: options.join(" "),
                 }),
             };
             // This machine has the Compose files of one project only.
