@@ -170,7 +170,7 @@ impl Database {
             .collect();
         let mut found = all.clone();
         found.retain(|(_, mount)| folders.iter().any(|folder| overlaps(mount, folder)));
-        // Other makers choose other folders. An image that is only built from a known one may be no server at all.
+        // Other vendors choose other folders. An image that is only built from a known one may be no server at all.
         if found.is_empty() && service.image.as_deref().and_then(by_name).is_some() {
             found = all.into_iter().filter(|(source, _)| !source.is_path()).collect();
         }

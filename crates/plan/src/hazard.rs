@@ -94,7 +94,7 @@ pub struct Hazard {
 /// How an operator states that the consequence of a hazard is intended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Acceptance {
-    /// A lasting wish, which the next operator and the pipeline must have too.
+    /// A lasting choice, which the next operator and the pipeline must have too.
     Line {
         /// Such as `if the replicas can share it`.
         purpose: String,

@@ -21,7 +21,7 @@ fn replicas(project: &Project, service: &str) -> Vec<usize> {
 
 #[test]
 fn everyday_edits_keep_the_data_or_are_refused() {
-    let mut project = empty_project("edits");
+    let project = empty_project("edits");
     let image = format!("{}-store", project.name);
     project.cleanup.image(&image);
     project.write(

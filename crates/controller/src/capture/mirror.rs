@@ -31,7 +31,7 @@ pub(super) struct Mirror {
 
 /// What shows that a file has changed.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-struct Stamp {
+struct Fingerprint {
     identity: Identity,
     size: u64,
     modified: (i64, i64),
@@ -47,8 +47,8 @@ struct Identity {
 
 /// A file as it was before it was copied.
 struct Entry {
-    stamp: Stamp,
-    /// Whether each write since then must have changed the stamp. Otherwise, only the content can tell.
+    fingerprint: Fingerprint,
+    /// Whether each write since then must have changed the fingerprint. Otherwise, only the content can tell.
     is_settled: bool,
     children: BTreeMap<OsString, Entry>,
 }
@@ -57,7 +57,7 @@ struct Entry {
 struct Pass {
     settled_before: i64,
     /// The first copy of each file with several names.
-    links: HashMap<Stamp, PathBuf>,
+    links: HashMap<Fingerprint, PathBuf>,
     has_gaps: bool,
     is_settled: bool,
     buffers: [Vec<u8>; 2],
@@ -78,7 +78,7 @@ impl Mirror {
         &self.source
     }
 
-    /// Copies what may have changed. The next update trusts the stamps of files that have not changed since
+    /// Copies what may have changed. The next update trusts the fingerprints of files that have not changed since
     /// `settled_before`, in seconds since 1970.
     pub(super) fn update(&mut self, settled_before: i64) -> io::Result<()> {
         let mut pass = Pass {
@@ -99,15 +99,15 @@ impl Mirror {
         self.is_settled
     }
 
-    /// Returns whether all files have the stamps that they had before the last update copied them.
+    /// Returns whether all files have the fingerprints that they had before the last update copied them.
     pub(super) fn is_unchanged(&self) -> bool {
         !self.has_gaps && self.root.as_ref().is_some_and(|root| root.is_unchanged(&self.source))
     }
 }
 
-impl Stamp {
-    fn of(metadata: &Metadata) -> Stamp {
-        Stamp {
+impl Fingerprint {
+    fn of(metadata: &Metadata) -> Fingerprint {
+        Fingerprint {
             identity: Identity {
                 device: metadata.dev(),
                 inode: metadata.ino(),
@@ -120,13 +120,13 @@ impl Stamp {
     }
 
     fn is_at(self, path: &Path) -> bool {
-        fs::symlink_metadata(path).is_ok_and(|metadata| Stamp::of(&metadata) == self)
+        fs::symlink_metadata(path).is_ok_and(|metadata| Fingerprint::of(&metadata) == self)
     }
 }
 
 impl Entry {
     fn is_unchanged(&self, path: &Path) -> bool {
-        self.stamp.is_at(path) && (self.children.iter()).all(|(name, child)| child.is_unchanged(&path.join(name)))
+        self.fingerprint.is_at(path) && (self.children.iter()).all(|(name, child)| child.is_unchanged(&path.join(name)))
     }
 }
 
@@ -138,7 +138,7 @@ impl Pass {
             Ok(metadata) => match self.copy(source, target, &metadata, known) {
                 Ok(entry) => return Ok(Some(entry)),
                 Err(error) if is_gone(&error) => {}
-                Err(error) if error.kind() != ErrorKind::StorageFull && !Stamp::of(&metadata).is_at(source) => {}
+                Err(error) if error.kind() != ErrorKind::StorageFull && !Fingerprint::of(&metadata).is_at(source) => {}
                 Err(error) if metadata.is_dir() => return Err(error),
                 Err(error) => return Err(failed(error)),
             },
@@ -150,17 +150,17 @@ impl Pass {
     }
 
     fn copy(&mut self, source: &Path, target: &Path, metadata: &Metadata, known: Option<Entry>) -> io::Result<Entry> {
-        let stamp = Stamp::of(metadata);
+        let fingerprint = Fingerprint::of(metadata);
         let mut entry = Entry {
-            stamp,
+            fingerprint,
             is_settled: metadata.ctime() < self.settled_before,
             children: BTreeMap::new(),
         };
         self.is_settled &= entry.is_settled;
-        let is_current = (known.as_ref()).is_some_and(|known| known.is_settled && known.stamp == stamp);
+        let is_current = (known.as_ref()).is_some_and(|known| known.is_settled && known.fingerprint == fingerprint);
         let can_be_updated = is_current || metadata.is_dir() || metadata.is_file();
         let known = match known {
-            Some(known) if known.stamp.identity != stamp.identity || !can_be_updated => {
+            Some(known) if known.fingerprint.identity != fingerprint.identity || !can_be_updated => {
                 remove(target).map(|()| None)?
             }
             known => known,
@@ -171,7 +171,7 @@ impl Pass {
             }
             let former = known.map(|known| known.children).unwrap_or_default();
             entry.children = self.copy_children(source, target, former)?;
-        } else if let Some(first) = self.links.get(&stamp) {
+        } else if let Some(first) = self.links.get(&fingerprint) {
             if known.is_none() || fs::symlink_metadata(first)?.ino() != fs::symlink_metadata(target)?.ino() {
                 remove(target)?;
                 fs::hard_link(first, target)?;
@@ -187,7 +187,7 @@ impl Pass {
             copy_times(target, metadata)?;
         }
         if !metadata.is_dir() && metadata.nlink() > 1 {
-            self.links.insert(stamp, target.to_owned());
+            self.links.insert(fingerprint, target.to_owned());
         }
         Ok(entry)
     }
@@ -232,7 +232,7 @@ impl Pass {
             let wanted = (metadata.size() - offset).min(BLOCK as u64) as usize;
             let length = original.read_at(&mut new[..wanted], offset)?;
             if length == 0 {
-                // It has shrunk, which its stamp shows.
+                // It has shrunk, which its fingerprint shows.
                 break;
             }
             // Reading is faster than writing, and leaves the holes.

@@ -28,7 +28,7 @@ pub(super) struct Pause<'a> {
 }
 
 impl<'a> Pause<'a> {
-    /// Pauses those that run. One that somebody else has paused stays so afterwards.
+    /// Pauses those that run. One that is paused already stays so afterwards.
     pub(super) async fn begin(engine: &'a Engine, project: &str, names: &[String]) -> Result<Self, Failure> {
         let writers = writers(engine, project, names).await?;
         let guarded_since = Instant::now();

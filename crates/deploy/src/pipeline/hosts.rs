@@ -243,7 +243,7 @@ impl Run<'_> {
             Err(DeployError::Plan(errors)) if errors.iter().any(LocatedError::is_hazard) => {
                 Err(DeployError::Plan(errors))
             }
-            // The changes of the hosts may mend anything else, and the command plans again after them.
+            // The changes of the hosts may fix anything else, and the command plans again after them.
             _ => Ok(()),
         }
     }

@@ -1,4 +1,4 @@
-//! Looks into the images and the data of the services that a command may change, before it plans.
+//! Inspects the images and the data of the services that a command may change, before it plans.
 //!
 //! Only an image tells where its containers keep data, and only a host can read an image. So a new one is pulled here,
 //! on a host that is likely to need it anyway.

@@ -55,7 +55,7 @@ pub fn keeps_its_files(project: &Project, service: &Service, observed: &Observat
     sources.iter().all(|source| running.writes_to(source))
 }
 
-/// Returns where to look for the version of a service's data. Empty unless it runs PostgreSQL.
+/// Returns the files that may have the version of a service's data. Empty unless it runs PostgreSQL.
 pub fn version_files(project: &Project, service: &Service, observed: &Observation) -> Vec<VersionFiles> {
     let (Some(major), Some(database)) = (major(project, service, observed), super::of(project, service, observed))
     else {

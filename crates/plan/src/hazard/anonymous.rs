@@ -14,7 +14,7 @@ use crate::swarm::service_changes::is_global;
 use crate::{Intent, backups};
 use hoist_compose::model::{Mount, MountKind, Project, Service};
 
-/// Looks at a service of the file.
+/// Checks a service of the file.
 pub(super) fn find(builder: &PlanBuilder<'_>, service: &Service) -> Vec<Hazard> {
     let (project, observed, intent, name) = (builder.project(), builder.observed(), builder.intent(), &service.name);
     if builder.steps_of(name).is_none_or(<[_]>::is_empty) {
@@ -57,7 +57,7 @@ pub(super) fn find(builder: &PlanBuilder<'_>, service: &Service) -> Vec<Hazard> 
     hazards
 }
 
-/// Looks at the services that the plan removes or an upgrade replaces.
+/// Checks the services that the plan removes or an upgrade replaces.
 pub(super) fn of_leaving(builder: &PlanBuilder<'_>) -> Vec<Hazard> {
     let (project, observed) = (builder.project(), builder.observed());
     let all = observed

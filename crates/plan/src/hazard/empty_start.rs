@@ -1,4 +1,4 @@
-//! Finds services that would start without the data that they had, which looks healthy and is noticed late.
+//! Finds services that would start without the data that they had. They are healthy, so the loss is noticed late.
 
 use super::{Acceptance, Hazard, mounts_of};
 use crate::data::disposable::is_disposable;

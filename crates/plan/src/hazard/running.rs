@@ -9,7 +9,7 @@ use crate::shell::word;
 use hoist_compose::model::{Project, Service};
 use hoist_engine::Observation;
 
-/// Returns a warning for each way in which a running service loses or damages data.
+/// Returns a warning for each loss or damage of data that a running service risks.
 pub fn problems(project: &Project, observed: &Observation) -> Vec<Problem> {
     if !observed.target().is_cluster() {
         return Vec::new();

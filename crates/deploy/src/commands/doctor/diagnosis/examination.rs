@@ -25,7 +25,7 @@ pub struct Examination {
     pub cluster: Option<Result<ClusterState, String>>,
     /// The data of the project on hosts that are gone.
     pub lost_data: Vec<hoist_plan::data::LostData>,
-    /// The ways in which running services lose or damage data.
+    /// How running services lose or damage data.
     pub hazards: Vec<hoist_plan::problem::Problem>,
     /// Why [`Self::lost_data`] is not known.
     pub data_unchecked: Option<String>,
