@@ -1,4 +1,4 @@
-//! Reads what real pools have stored. `make test-earlier` records the samples that are missing.
+//! Reads what real pools have stored. The areas `earlier` and `unattended` record the samples that are missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 

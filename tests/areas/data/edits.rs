@@ -96,3 +96,35 @@ volumes: {{data: {{labels: {{team: a}}}}}}"
         assert_eq!(left.trim(), "");
     }
 }
+
+#[test]
+fn anonymous_data_is_carried_over_although_up_is_killed() {
+    let project = empty_project("carry");
+    // With `x-shared`, the volume stays anonymous, as on a pool of version 0.2.0.
+    let file = format!(
+        "{}services: {{db: {{<<: *tiny, volumes: [{{type: volume, target: /rows, x-shared: true}}]}}}}",
+        TINY.replace("count: 2", "count: 1")
+    );
+    project.compose(&file);
+    project.hoist(&["up"]);
+    in_service(
+        &project,
+        "db",
+        "head -c 50000000 /dev/urandom >/rows/a; chown 7:8 /rows /rows/a; chmod 700 /rows",
+    );
+    let describe = "md5sum /rows/a; stat -c %u:%g:%a /rows /rows/a";
+    let before = in_service(&project, "db", describe);
+
+    project.compose(&file.replace(", x-shared: true", ""));
+    says(&project, "restart db", 1, "first run `hoist up`");
+    project.signal_when("_db.rows  Creating", "-KILL", &["up"]);
+    assert_eq!(replicas(&project, "db"), [0]);
+    project.hoist(&["unlock"]);
+    project.hoist(&["up"]);
+    project.hoist(&["restart", "db"]);
+
+    assert_eq!(in_service(&project, "db", describe), before);
+    says(&project, "up", 0, "nothing to change");
+    let lab = host(&project, "lab-1");
+    assert_eq!(lab.docker(&["ps", "-aqf", "name=hoist-holds"]), "");
+}

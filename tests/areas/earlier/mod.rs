@@ -1,7 +1,5 @@
 //! Lets released builds make pools, and continues them with this one.
 
-mod samples;
-
 use std::collections::BTreeSet;
 use std::process::Command;
 
@@ -11,6 +9,7 @@ use serde_json::Value;
 use crate::shared::ca::{Ca, curl};
 use crate::shared::expect::{assert_has, until};
 use crate::shared::name_servers::NameServers;
+use crate::shared::samples;
 use crate::shared::servers::Webhooks;
 use crate::shared::sftp::sftp;
 

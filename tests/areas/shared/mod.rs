@@ -19,6 +19,7 @@ pub mod one_engine;
 pub mod projects;
 pub mod registry;
 pub mod replicas;
+pub mod samples;
 pub mod sequence;
 pub mod servers;
 pub mod sftp;

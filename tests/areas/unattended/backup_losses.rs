@@ -4,6 +4,7 @@ use hoist_test_support::{inside, json};
 
 use crate::shared::alerts::Lab;
 use crate::shared::expect::{assert_has, until};
+use crate::shared::samples;
 use crate::shared::sftp::sftp;
 
 pub(super) const NEVER: &str = "schedule: 0 3 29 2 *";
@@ -202,6 +203,27 @@ fn backups_outlast_rollbacks_and_deleted_volumes() {
     lab.hoist("up");
     assert_has(&lab.run("backup now").exits(32).output(), &["has printed nothing"]);
     assert_eq!(lab.list("backup").len(), 3);
+}
+
+#[test]
+fn deleted_implicit_volume_returns_from_its_backup() {
+    let lab = Lab::new("implicit", 1, 229);
+    let repository = &sftp(&lab.project, &lab.address);
+    let app = "\nservices: {app: {image: busybox, command: sleep 3600, init: true, volumes: [/rows]}}";
+    write(&lab, repository, NEVER, app);
+    lab.hoist("up");
+    lab.hoist("exec app sh -c 'echo kept >/rows/a'");
+    assert_has(&lab.hoist("backup now"), &["app.rows on lab-1: saved"]);
+    samples::record(&lab.project, "format-13");
+
+    lab.hoist("down");
+    let removal = "docker container prune --force; docker volume rm $(docker volume ls -qf name=_app.rows)";
+    inside(&lab.project.hosts()[0].id, removal);
+    lab.run("up")
+        .fails(12, &["was deleted on lab-1", "`hoist backup restore app.rows`"]);
+    lab.hoist("backup restore app.rows");
+    lab.hoist("up");
+    assert_eq!(lab.hoist("exec app cat /rows/a"), "kept\n");
 }
 
 #[test]
