@@ -227,6 +227,18 @@ async fn exited_replica_is_not_up_although_its_task_runs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn volume_that_is_held_again_keeps_its_holder() {
+    let simulation = Simulation::one_engine("engine").await;
+    let engine = &simulation.engines().hosts["engine"];
+    let mut ids = Vec::new();
+    for _ in 0..2 {
+        let holder = engine.hold_volume("rows").await.unwrap();
+        ids.push(engine.inspect_container(&holder).await.unwrap().id.unwrap());
+    }
+    assert_eq!(ids[0], ids[1]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn network_that_the_engine_holds_does_not_stop_the_removal() {
     let simulation = Simulation::one_engine("engine").await;
     up(&simulation, SHOP).await.unwrap();

@@ -16,15 +16,23 @@ pub(super) async fn hold_originals(plan: &Plan, context: &StepContext) -> Result
     for step in &plan.steps {
         if let Action::CarryOver { carry_over } = &step.action {
             let (engine, name) = (context.engine(&carry_over.from.host)?, &carry_over.from.name);
-            // A mount would create it again, without its data.
-            if engine.volume(name).await?.is_none() {
+            if !hold_existing(engine, name).await? {
                 let reason = format!("volume `{name}` of service `{}` is gone", carry_over.service);
                 return Err(failure(engine, reason));
             }
-            engine.hold_volume(name).await?;
         }
     }
     Ok(())
+}
+
+/// Returns false if the volume is gone. The mount of a holder would create it again, without its data.
+async fn hold_existing(engine: &Engine, name: &str) -> Result<bool, EngineError> {
+    let Some(before) = engine.volume(name).await? else {
+        return Ok(false);
+    };
+    engine.hold_volume(name).await?;
+    let after = engine.volume(name).await?;
+    Ok(after.is_some_and(|after| after.created == before.created))
 }
 
 /// Leaves the service stopped, because the next step gives it the new volume.

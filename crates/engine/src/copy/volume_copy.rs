@@ -37,14 +37,13 @@ const FOLDER: &str = "/volume";
 type Download = BoxStream<'static, Result<Bytes, EngineError>>;
 
 impl Engine {
-    /// Creates a container that mounts the volume and is never started, and returns its id.
-    /// [`Engine::release_volume`] removes it.
+    /// Creates a container that mounts the volume and is never started, and returns its name.
+    /// [`Engine::release_volume`] removes it. An existing one stays: without it, Swarm could delete an anonymous volume.
     ///
     /// # Errors
     ///
     /// The engine does not respond, or refuses a call.
     pub async fn hold_volume(&self, volume: &str) -> Result<String, EngineError> {
-        self.release_volume(volume).await?;
         self.create_empty_image(EMPTY).await?;
         let body = models::ContainerCreateBody {
             image: Some(EMPTY.to_owned()),
@@ -66,8 +65,11 @@ impl Engine {
             }),
             ..Default::default()
         };
-        let created = self.create_container(&holder(volume), None, body).await?;
-        Ok(created.id)
+        let name = holder(volume);
+        match self.create_container(&name, None, body).await {
+            Err(error) if !error.is_conflict() => Err(error),
+            _ => Ok(name),
+        }
     }
 
     /// Removes the container that gives access to a volume, and its image. Succeeds if they no
