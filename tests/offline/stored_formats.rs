@@ -30,7 +30,13 @@ fn check(kind: &str, label: &str, value: &Value) -> bool {
 
 #[test]
 fn labels_of_real_pools_open_whole() {
-    for (name, structures) in [("ff9b9422", 1), ("5babbc29", 7), ("format-8", 7), ("70ba730c", 6)] {
+    for (name, structures) in [
+        ("ff9b9422", 1),
+        ("5babbc29", 7),
+        ("format-8", 7),
+        ("70ba730c", 6),
+        ("format-13", 3),
+    ] {
         let sample = std::fs::read_to_string(format!("tests/offline/stored_formats/{name}.jsonl")).unwrap();
         let parse = |line| serde_json::from_str::<BTreeMap<String, BTreeMap<String, Value>>>(line).unwrap();
         let mut seen = BTreeSet::new();
