@@ -1,4 +1,4 @@
-//! Runs the commands that read the [repository](crate::session::repository) of `x-backup`. Data reaches this machine
+//! Runs the commands that read the repository of `x-backup`. Data reaches this machine
 //! only by `backup cp`.
 
 mod copying;
