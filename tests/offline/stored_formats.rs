@@ -35,7 +35,7 @@ fn labels_of_real_pools_open_whole() {
         ("5babbc29", 7),
         ("format-8", 7),
         ("70ba730c", 6),
-        ("format-13", 3),
+        ("format-13", 4),
     ] {
         let sample = std::fs::read_to_string(format!("tests/offline/stored_formats/{name}.jsonl")).unwrap();
         let parse = |line| serde_json::from_str::<BTreeMap<String, BTreeMap<String, Value>>>(line).unwrap();
