@@ -345,6 +345,25 @@ fn changed_driver_is_refused_and_a_label_is_not() {
 }
 
 #[test]
+fn volume_in_memory_may_change_its_size_but_not_its_type() {
+    let in_memory = DB.replace("{}", "{driver_opts: {type: tmpfs, device: tmpfs, o: size=1m}}");
+    let mut pool = Pool::with(DB);
+    pool.0.volumes[0].options = [("type".to_owned(), "tmpfs".to_owned())].into();
+
+    pool.up(&in_memory);
+    assert!(pool.refusal(DB, &UpOptions::default()).contains("another `driver`"));
+}
+
+#[test]
+fn previews_are_no_former_names_of_their_project() {
+    let mut project = file(DB);
+    assert!(!project.is_sibling("shop-preview-7"));
+    project.environment.known = vec!["preview".to_owned()];
+    assert!(project.is_sibling("shop-preview-7"));
+    assert!(!project.is_sibling("shop-previews"));
+}
+
+#[test]
 fn new_name_of_the_project_is_refused_without_its_option() {
     let mut pool = Pool::new();
     pool.0.same_folder = [("store".to_owned(), ["data".to_owned()].into())].into();

@@ -1,5 +1,7 @@
 //! Defines how a project relates to the other deployments of the same files.
 
+use crate::overlay::preview;
+
 /// A deployment such as `staging`. The default stands for a project without `--env`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Environment {
@@ -55,7 +57,11 @@ impl super::Project {
         match name {
             // This machine may lack the files of the other one.
             Some(_) => other != self.name && (other == base || other.starts_with(&format!("{base}-"))),
-            None => known.iter().any(|name| other == format!("{}-{name}", self.name)),
+            None => other.strip_prefix(&format!("{}-", self.name)).is_some_and(|name| {
+                // All previews have the same file.
+                let is_meant = |file: &String| file == name || file == preview::NAME && preview::is_in_family(name);
+                known.iter().any(is_meant)
+            }),
         }
     }
 }

@@ -10,6 +10,7 @@ use crate::running_service::RunningService;
 use crate::shell::word;
 use crate::{Intent, backups};
 use hoist_compose::model::{Mount, Project, Service};
+use hoist_engine::observation::ObservedVolume;
 use hoist_engine::{Observation, labels};
 
 pub(super) fn find(builder: &PlanBuilder<'_>, service: &Service) -> Vec<Hazard> {
@@ -147,10 +148,14 @@ fn has_other_data(project: &Project, observed: &Observation, former: &DataSource
                 && options.is_some_and(|options| {
                     options.get("device") == device && options.get("o") == volume.options.get("o")
                 });
-            !is_same && volume.options.get("type").is_none_or(|kind| kind != "tmpfs")
+            !is_same && !is_tmpfs(volume)
         }
         None => !location.holders().is_empty(),
     }
+}
+
+fn is_tmpfs(volume: &ObservedVolume) -> bool {
+    volume.options.get("type").is_some_and(|kind| kind == "tmpfs")
 }
 
 fn of_replaced(project: &Project, service: &Service, mount: &Mount, new: &DataSource, former: &DataSource) -> Hazard {
@@ -220,12 +225,15 @@ pub(super) fn of_changed_drivers(builder: &PlanBuilder<'_>, services: &[&Service
         let is_used = services
             .iter()
             .any(|service| volumes::mounted(service).contains(&key.as_str()));
-        if !is_used || builder.deletes(&data::of_volume(project, key)) {
+        let source = data::of_volume(project, key);
+        if !is_used || builder.deletes(&source) {
             continue;
         }
         let mut copies = volumes::instances(project, key, observed).into_iter();
         let Some(found) = copies.find(|found| {
+            let stays_in_memory = data::is_in_memory(project, &source) && is_tmpfs(found);
             found.labels.get(labels::PROJECT) == Some(&project.name)
+                && !stays_in_memory
                 && crate::resources::recreated::has_other_driver(volume, found)
         }) else {
             continue;

@@ -22,6 +22,7 @@ const EXCLUDED: &[(&str, &[Runtime], &str)] = &[
     ("/networks.*.ipam.driver /volumes.*.driver$", ALL, "needs a plugin"),
     ("/networks.*.driver$", ALL, "needs a kernel with macvlan and ipvlan"),
     ("networks.*.ipv6_address", &[Runtime::Container], "Docker 28.5 does not set up overlay networks with an IPv6 subnet"),
+    ("/volumes.*.name", &[Runtime::Service, Runtime::Container], "a pool refuses this change; `data::edits` tests that"),
     ("x-ingress", ALL, "is only a label for engines; `ingress.rs` tests the routes"),
 ];
 
