@@ -39,7 +39,7 @@ configs:
         while sleep 0.01; do
           echo 'pragma mmap_size = 99999999; begin; update t set n = n + 1 where id = (select abs(random()) % 20000);'
           echo 'update t set n = n - 1 where id = 0; commit;'
-        done | sqlite3 /log/$$mode.db >/dev/null &
+        done | sqlite3 -cmd '.timeout 60000' /log/$$mode.db >/dev/null &
       done
       touch /tmp/writes
       pgbench --no-vacuum --rate 200 --time 9999"#;

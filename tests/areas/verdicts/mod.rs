@@ -21,8 +21,8 @@ services:
   db: {{<<: *box, secrets: [password], {db}}}"
         ));
     };
-    file("image: '127.0.0.1:1/misspelled:1'");
-    assert_has(lab.run("up").error(), &["misspelled"]);
+    file("pre_start: [{command: ['false']}]");
+    assert_has(lab.run("up").error(), &["pre_start"]);
     let site = format!("{}:80", lab.project.hosts()[0].address);
     until("the page", 30, || get(&site, "/passwd").is_ok());
     lab.hoist("run tick");
