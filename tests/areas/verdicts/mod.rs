@@ -21,7 +21,7 @@ services:
   db: {{<<: *box, secrets: [password], {db}}}"
         ));
     };
-    file("pre_start: [{command: ['false']}]");
+    file("depends_on: [web], pre_start: [{command: ['false']}]");
     assert_has(lab.run("up").error(), &["pre_start"]);
     let site = format!("{}:80", lab.project.hosts()[0].address);
     until("the page", 30, || get(&site, "/passwd").is_ok());

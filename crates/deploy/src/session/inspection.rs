@@ -9,6 +9,7 @@ use std::sync::Arc;
 use futures_util::future::{join_all, try_join_all};
 
 use super::Session;
+use super::stale::NEW_BUILD;
 use crate::error::DeployError;
 use crate::steps::images::{missing, pull};
 use hoist_compose::model::{PullPolicy, Service};
@@ -141,7 +142,7 @@ impl Session {
     }
 
     async fn present_settings(&self, next: &NextImage) -> Result<Option<ImageSettings>, EngineError> {
-        for (name, image) in &next.copies {
+        for (name, image) in next.copies.iter().filter(|(_, image)| image.as_str() != NEW_BUILD) {
             let builder = self.builder.as_ref().filter(|builder| builder.name == *name);
             if let Some(engine) = self.pool.engines.hosts.get(name).or(builder)
                 && let Some(settings) = engine.image_settings(image).await?

@@ -13,7 +13,7 @@ use hoist_plan::resources::images;
 use hoist_plan::{Intent, Note, Plan};
 
 /// Stands for the id of an image that is not built yet.
-const NEW_BUILD: &str = "new build";
+pub(super) const NEW_BUILD: &str = "new build";
 
 impl Session {
     /// Gives the images that the real command would build another id, unless they are known to have
