@@ -160,7 +160,7 @@ fn rate_limit_is_named(project: &Project, registry: &Registry, host: &LocalHost)
     project.run(&["up"]).fails(30, &expected);
     // `up` has pulled the image in advance, because it needs a login.
     let pulled = host.docker(&["image", "ls", "--all", "--quiet", &format!("{address}/idle")]);
-    host.docker(&["image", "rm", &pulled]);
+    host.docker(&["image", "rm", "--force", &pulled]);
     // This service has its digest already, so Swarm is the first to pull.
     project.run(&["scale", "idle=1"]).fails(30, &expected);
 }
