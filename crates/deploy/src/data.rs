@@ -16,6 +16,7 @@ use crate::operator::Operator;
 use crate::state::known_projects;
 use crate::state::revisions::Revisions;
 use hoist_compose::Project;
+use hoist_engine::data_records::AnonymousVolume;
 use hoist_engine::error::Logged;
 use hoist_engine::observation::{ObservedContainer, ObservedNode, ObservedVolume};
 use hoist_engine::{Engine, EngineError, Engines, Observation, labels};
@@ -163,6 +164,14 @@ pub(crate) async fn record_deletion(
     Ok(())
 }
 
+/// Deletes the anonymous volume that was held for a [copy](data::carry_over).
+pub(crate) async fn delete_original(engine: &Engine, original: &AnonymousVolume) -> Result<(), EngineError> {
+    engine.release_volume(&original.name).await?;
+    // An ended container may still have it, and takes it along.
+    engine.remove_volume(&original.name, false).await.logged();
+    Ok(())
+}
+
 /// After `down`: removes the records of deleted volumes, and of paths in which no host has data.
 /// With `--volumes`, data on hosts that are gone counts as deleted.
 pub(crate) async fn forget_removed(
@@ -198,6 +207,12 @@ pub(crate) async fn forget_removed(
             what.volumes && (what.whole || is_in_file || implicit::is_key(project, &record.key))
         };
         if has_no_data {
+            if let Some(original) = &record.carried_from
+                && let Some(engine) = engines.hosts.get(&original.host)
+                && observed.images.contains_key(&original.host)
+            {
+                delete_original(engine, original).await?;
+            }
             manager.remove_data_record(&record).await?;
             kept.retain(|other| *other != record);
         }

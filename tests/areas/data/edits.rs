@@ -128,3 +128,35 @@ fn anonymous_data_is_carried_over_although_up_is_killed() {
     let lab = host(&project, "lab-1");
     assert_eq!(lab.docker(&["ps", "-aqf", "name=hoist-holds"]), "");
 }
+
+#[test]
+fn anonymous_data_outlasts_stop_and_down_until_an_option_deletes_it() {
+    let project = empty_project("held");
+    let service = "{<<: *tiny, volumes: [{type: volume, target: /rows, x-shared: true}]}";
+    let file = format!(
+        "{}services: {{db: {service}, queue: {service}, old: {service}}}",
+        TINY.replace("count: 2", "count: 1")
+    );
+    project.compose(&file);
+    project.hoist(&["up"]);
+    for service in ["db", "queue"] {
+        in_service(&project, service, &format!("echo {service} >/rows/a"));
+    }
+    project.compose(&file.replace(", x-shared: true", ""));
+    let lab = host(&project, "lab-1");
+
+    says(&project, "down --hosts", 12, "_db.rows`");
+    assert_eq!(replicas(&project, "db"), [1]);
+    project.hoist(&["stop", "db", "old"]);
+    says(&project, "start db", 1, "first run `hoist up`");
+    project.hoist(&["down", "--volumes", "old"]);
+    assert_eq!(lab.docker(&["ps", "-aqf", "name=hoist-holds"]).lines().count(), 1);
+    project.hoist(&["down"]);
+    says(&project, "hosts down", 12, "_queue.rows`");
+    project.hoist(&["up"]);
+
+    for service in ["db", "queue"] {
+        assert_eq!(in_service(&project, service, "cat /rows/a"), service);
+    }
+    assert_eq!(lab.docker(&["ps", "-aqf", "name=hoist-holds"]), "");
+}

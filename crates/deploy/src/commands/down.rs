@@ -204,11 +204,6 @@ impl Planner for Down<'_> {
     fn plan<'a>(&'a self, session: &'a Arc<Session>, observed: &'a Observation) -> Planning<'a> {
         Box::pin(async move {
             let (project, options, operator, pool) = (self.project, self.options, &session.operator, &session.pool);
-            // Check this before anything stops, so that a refused command changes nothing.
-            let mut losses = Vec::new();
-            if self.removes_hosts() {
-                (_, losses) = remove_hosts::losses(project, operator, options.host_removal()).await?;
-            }
             if options.what.volumes && !options.hosts && !options.force {
                 check_all_answer(pool, observed)?;
             }
@@ -220,6 +215,13 @@ impl Planner for Down<'_> {
             };
             let applied = applied.as_ref().unwrap_or(project);
             check_named(applied, observed, &options.what)?;
+            let mut plan = plan::down(applied, observed, &options.what);
+            // Check this before anything stops, so that a refused command changes nothing.
+            let mut losses = Vec::new();
+            if self.removes_hosts() {
+                let removal = options.host_removal();
+                (_, losses) = remove_hosts::losses(project, operator, removal, &plan.data_records).await?;
+            }
             let left = plan::left_running(applied, observed, &options.what);
             if options.hosts && !options.force && !left.is_empty() {
                 return Err(DeployError::ServicesLeft {
@@ -241,7 +243,6 @@ impl Planner for Down<'_> {
                     "repeat this command when the host answers",
                 );
             }
-            let mut plan = plan::down(applied, observed, &options.what);
             let volumes = VolumeRemoval::of(project, observed, &options.what);
             let volumes = removal::plan(volumes.as_ref(), operator, &pool.engines).await?;
             if session.is_dry_run {

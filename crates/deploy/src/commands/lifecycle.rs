@@ -181,6 +181,7 @@ impl Lifecycle<'_> {
         selection.check_hosts(&session.pool)?;
         let targets = Box::pin(Targets::list(selection, operator, &session.pool, session.is_dry_run)).await?;
         let mut services = targets.selected();
+        let mut plan = Plan::default();
         match change {
             Change::Start => {
                 for service in services.clone() {
@@ -190,7 +191,10 @@ impl Lifecycle<'_> {
                 targets.leave_out_swarm_services(&mut services, |_| true)?;
                 hazards::check_start(session, observed, &services).await?;
             }
-            Change::Stop(_) => targets.leave_out_swarm_services(&mut services, |_| true)?,
+            Change::Stop(_) => {
+                targets.leave_out_swarm_services(&mut services, |_| true)?;
+                plan.data_records = hazards::kept_by_stop(session, &targets, &services).await?;
+            }
             Change::Restart(options) => {
                 let named = std::mem::replace(&mut services, targets.existing());
                 services.retain(|service| {
@@ -204,7 +208,7 @@ impl Lifecycle<'_> {
             Change::Pause(_) => {}
             Change::Remove(confirmed, options) => return remove::plan(targets, observed, confirmed, options).await,
         }
-        let mut planned = Planned::new(Plan::default(), (targets, services));
+        let mut planned = Planned::new(plan, (targets, services));
         if let (Change::Start | Change::Restart(_), (targets, services)) = (change, &mut planned.sequence) {
             targets.read_secrets(operator);
             planned.routes = services

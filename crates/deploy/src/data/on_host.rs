@@ -57,7 +57,8 @@ impl KnownPaths {
         self
     }
 
-    /// Returns the paths that pin a service to the host or were written to there, as volumes.
+    /// Returns the paths that pin a service to the host or were written to there, as volumes, and its
+    /// [`held_originals`].
     pub async fn with_data(&self, engine: &Engine) -> Result<Vec<ObservedVolume>, EngineError> {
         let containers = engine.containers(&[labels::PROJECT]).await?;
         // The value says whether something that cannot move by itself uses the path on this host.
@@ -94,7 +95,7 @@ impl KnownPaths {
                 add(Some(project), &path, false);
             }
         }
-        let mut found = Vec::new();
+        let mut found = held_originals(&self.records, &engine.name);
         for ((project, path), is_in_use) in candidates {
             let is_held = |record: &DataRecord| record.name == path && record.holders.contains_key(&engine.name);
             if is_in_use && self.records.iter().any(is_held)
@@ -105,4 +106,12 @@ impl KnownPaths {
         }
         Ok(found)
     }
+}
+
+/// Returns the anonymous volumes of a host whose copy is still to be made, under the names of the copies.
+pub(crate) fn held_originals(records: &[DataRecord], host: &str) -> Vec<ObservedVolume> {
+    let is_held = |record: &&DataRecord| record.carried_from.as_ref().is_some_and(|from| from.host == host);
+    let held = records.iter().filter(is_held);
+    held.map(|record| data::as_volume(&record.project, &record.name, host))
+        .collect()
 }

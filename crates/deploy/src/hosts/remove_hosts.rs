@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::decommission::{ProviderRemoval, decommission};
-use crate::data::remembered;
+use crate::data::{on_host, remembered};
 use crate::error::{DeployError, HostFailure, HostFailureCause, LocatedError};
 use crate::event::HostProgress;
 use crate::lock::held::Held;
@@ -22,6 +22,7 @@ use crate::steps::resources;
 use hoist_bootstrap::known_cluster;
 use hoist_bootstrap::pki::HostLogin;
 use hoist_compose::Project;
+use hoist_engine::data_records::DataRecord;
 use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::observation::ObservedVolume;
 use hoist_engine::{Engines, labels};
@@ -110,7 +111,7 @@ async fn remove(
         }
         Err(error) => return Err(error),
     };
-    let losses = Box::pin(check(project, operator, &survey, removal)).await?;
+    let losses = Box::pin(check(project, operator, &survey, removal, &[])).await?;
     let (own, others) = own_and_others(project, &survey);
     for message in losses {
         operator.events.warn(message);
@@ -211,20 +212,22 @@ fn own_and_others(project: &Project, survey: &PoolSurvey) -> (Vec<Host>, Vec<Hos
     all.partition(|host| project.hosts.contains_key(&host.group))
 }
 
-/// Returns the data that [`remove_hosts`] would delete, or the error with which it would refuse.
+/// Returns the data that [`remove_hosts`] would delete, or the error with which it would refuse. The command stores
+/// `new_records` before that.
 pub(crate) async fn losses(
     project: &Project,
     operator: &Operator,
     removal: HostRemoval,
+    new_records: &[DataRecord],
 ) -> Result<(PoolSurvey, Vec<Note>), DeployError> {
     let survey = survey_unchecked(project, operator).await?;
-    let losses = Box::pin(check(project, operator, &survey, removal)).await?;
+    let losses = Box::pin(check(project, operator, &survey, removal, new_records)).await?;
     Ok((survey, losses.into_iter().map(Note::of).collect()))
 }
 
 /// Plans `remove_hosts`. The notes say which data is lost.
 pub async fn planned(project: &Project, operator: &Operator, removal: HostRemoval) -> Result<Plan, DeployError> {
-    let (survey, notes) = losses(project, operator, removal).await?;
+    let (survey, notes) = losses(project, operator, removal, &[]).await?;
     let (own, others) = own_and_others(project, &survey);
     let mut steps = hosts::removals(&own);
     if others.is_empty() {
@@ -258,6 +261,7 @@ async fn check(
     operator: &Operator,
     survey: &PoolSurvey,
     removal: HostRemoval,
+    new_records: &[DataRecord],
 ) -> Result<Vec<String>, DeployError> {
     let force = removal.is_forced();
     let mut unlisted = BTreeMap::new();
@@ -281,7 +285,8 @@ async fn check(
             (found, _) => found,
         };
         match found {
-            Some(Ok(found)) => {
+            Some(Ok(mut found)) => {
+                found.extend(on_host::held_originals(new_records, &host.name));
                 let loss = HostData::of(&found).blocker(host.provider);
                 warnings.extend(loss.map(|loss| format!("host `{}`: {loss}", host.name)));
                 // The machine continues to exist, with its data.

@@ -1,25 +1,34 @@
 //! Copies an anonymous volume into the named volume that takes its place: see [`hoist_plan::data::carry_over`].
 
+use std::collections::BTreeSet;
+
 use crate::error::StepError;
 use crate::event::{ResourceKind, ResourceProgress, ServiceProgress};
 use crate::step_context::StepContext;
 use crate::steps::containers;
 use crate::wait::condition::INTERVAL;
-use hoist_engine::error::{Logged, unless_missing};
+use hoist_engine::data_records::AnonymousVolume;
+use hoist_engine::error::unless_missing;
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{Engine, EngineError, Progress, labels, stopped, volume_copy};
 use hoist_plan::data::carry_over::CarryOver;
 use hoist_plan::{Action, Plan};
 
-/// Keeps the originals of a plan's copies from being deleted with their replicas.
+/// Keeps the originals of a plan's copies, also of postponed ones, from being deleted with their replicas.
 pub(super) async fn hold_originals(plan: &Plan, context: &StepContext) -> Result<(), EngineError> {
-    for step in &plan.steps {
-        if let Action::CarryOver { carry_over } = &step.action {
-            let (engine, name) = (context.engine(&carry_over.from.host)?, &carry_over.from.name);
-            if !hold_existing(engine, name).await? {
-                let reason = format!("volume `{name}` of service `{}` is gone", carry_over.service);
-                return Err(failure(engine, reason));
-            }
+    let of_steps = plan.steps.iter().filter_map(|step| match &step.action {
+        Action::CarryOver { carry_over } => Some(&carry_over.from),
+        _ => None,
+    });
+    let of_records = plan
+        .data_records
+        .iter()
+        .filter_map(|record| record.carried_from.as_ref());
+    let originals: BTreeSet<&AnonymousVolume> = of_steps.chain(of_records).collect();
+    for AnonymousVolume { host, name } in originals {
+        let engine = context.engine(host)?;
+        if !hold_existing(engine, name).await? {
+            return Err(failure(engine, format!("volume `{name}` is gone")));
         }
     }
     Ok(())
@@ -65,9 +74,7 @@ pub(super) async fn run(context: &StepContext, planned: &CarryOver) -> Result<()
             manager.store_data_record(&record).await?;
         }
     }
-    source.release_volume(&from.name).await?;
-    // An ended container may still have it, and takes it along.
-    source.remove_volume(&from.name, false).await.logged();
+    crate::data::delete_original(source, from).await?;
     report(ResourceProgress::Created);
     Ok(())
 }

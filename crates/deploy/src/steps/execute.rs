@@ -72,7 +72,8 @@ pub(crate) async fn begin(_: &Held, plan: &Plan, context: &StepContext) -> Resul
         context.manager()?.store_preview(preview).await?;
     }
     host_paths::prepare(plan, context).await?;
-    if !plan.is_empty() && context.project.volumes.values().any(implicit::is_implicit) {
+    let has_copies = plan.data_records.iter().any(|record| record.carried_from.is_some());
+    if has_copies || !plan.is_empty() && context.project.volumes.values().any(implicit::is_implicit) {
         format::raise(context.manager()?, format::WITH_IMPLICIT_VOLUMES).await?;
     }
     super::carry_over::hold_originals(plan, context).await?;

@@ -41,7 +41,7 @@ pub struct DataRecord {
 }
 
 /// A volume whose name an engine has generated.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct AnonymousVolume {
     /// The name of its host.
     pub host: String,

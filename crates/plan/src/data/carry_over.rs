@@ -2,17 +2,19 @@
 //!
 //! Swarm deletes the anonymous volume as soon as its replica is gone. So the volume's record names the original, and a
 //! container holds it, from before the first step until the copy is verified. The next `up` completes an interrupted
-//! copy from there.
+//! copy from there. It also makes the copies that `stop` and `down` have [postponed].
 
 use super::DataSource;
-use super::implicit::is_at;
+use super::implicit::{self, is_at};
 use super::location::Location;
 use crate::plan_builder::{PlanBuilder, StepId};
 use crate::resources::anonymous_volumes;
 use crate::running_service::RunningService;
 use crate::{Action, VolumePlan, engine_types};
-use hoist_compose::model::{MountKind, Service};
-use hoist_engine::data_records::AnonymousVolume;
+use hoist_compose::model::{MountKind, Project, Service};
+use hoist_engine::data_records::{AnonymousVolume, DataHolder, DataRecord};
+use hoist_engine::observation::ObservedNode;
+use hoist_engine::{Observation, labels};
 
 /// The copy of one anonymous volume, during which its service is stopped.
 #[derive(Debug, Clone)]
@@ -75,6 +77,45 @@ pub(crate) fn push(builder: &mut PlanBuilder<'_>, service: &Service, before: &mu
         });
         before.push(builder.push(Action::CarryOver { carry_over }, before.clone(), reason));
     }
+}
+
+/// Returns the records that keep the anonymous data of Swarm services whose only replica ends without a successor.
+pub fn postponed(project: &Project, observed: &Observation, ends: impl Fn(&str) -> bool) -> Vec<DataRecord> {
+    let mut records = Vec::new();
+    for found in observed.services.iter().filter(|found| found.replicas == Some(1)) {
+        let Some(name) = found.labels.get(labels::SERVICE).filter(|name| ends(name)) else {
+            continue;
+        };
+        let service = project.services.get(name);
+        if found.labels.contains_key(labels::JOB) || service.is_some_and(|service| implicit::ends(project, service)) {
+            continue;
+        }
+        for data in anonymous_volumes::with_data(observed, name) {
+            let mut shared = service.iter().flat_map(|service| &service.shared_mounts);
+            if shared.any(|target| super::contains(target, &data.target)) {
+                continue;
+            }
+            let key = implicit::key(name, &data.target);
+            let source = DataSource {
+                name: implicit::volume_name(project, &key),
+                key,
+                former_path: None,
+            };
+            let node = ObservedNode::of_host(observed.nodes(), &data.volume.host);
+            let holder = DataHolder {
+                node: node.map(|node| node.id.clone()).unwrap_or_default(),
+                services: [name.clone()].into(),
+                ..DataHolder::default()
+            };
+            records.push(DataRecord {
+                holders: [(data.volume.host.clone(), holder)].into(),
+                awaited: true,
+                carried_from: Some(data.volume),
+                ..Location::of(project, &source, observed).current_record()
+            });
+        }
+    }
+    records
 }
 
 /// Returns the original of a copy that an earlier command has not completed.

@@ -129,11 +129,17 @@ fn with_paths(project: &Project, paths: impl Fn(&Service) -> BTreeSet<String>) -
     completed
 }
 
+/// Returns the name that the implicit volume with this key has on its host.
+pub(crate) fn volume_name(project: &Project, key: &str) -> String {
+    format!("{}_{key}", project.name)
+}
+
 fn add(project: &mut Project, service: &str, path: &str) {
     let key = key(service, path);
+    let name = volume_name(project, &key);
     // The file may declare it, to mount it in another service too.
     project.volumes.entry(key.clone()).or_insert_with(|| Volume {
-        name: format!("{}_{key}", project.name),
+        name,
         labels: [(labels::IMPLICIT.to_owned(), service.to_owned())].into(),
         ..Volume::default()
     });

@@ -13,6 +13,7 @@ use crate::shell::word;
 use crate::swarm::service_changes::is_global;
 use crate::{Intent, backups};
 use hoist_compose::model::{Mount, MountKind, Project, Service};
+use hoist_engine::data_records::DataRecord;
 
 /// Checks a service of the file.
 pub(super) fn find(builder: &PlanBuilder<'_>, service: &Service) -> Vec<Hazard> {
@@ -124,26 +125,32 @@ fn hazard(path: String, service: &str, target: &str, remedy: String) -> Hazard {
     }
 }
 
-/// Finds a copy that an earlier command has begun, and that this one would not complete.
+/// Finds a copy that an earlier command has left to do, and that this one would not make.
 fn interrupted(builder: &PlanBuilder<'_>, service: &Service) -> Option<Hazard> {
-    let mut records = builder.observed().data_records.iter();
-    let record = records.find(|record| {
+    builder.observed().data_records.iter().find_map(|record| {
         let source = data::DataSource::of_record(record);
-        record.carried_from.is_some()
-            && record
-                .holders
-                .values()
-                .any(|holder| holder.services.contains(&service.name))
-            && carry_over::into(builder, &source).is_none()
-            && !builder.intent().gives_up(&source)
-    })?;
+        let is_settled = carry_over::into(builder, &source).is_some() || builder.intent().gives_up(&source);
+        if is_settled {
+            None
+        } else {
+            of_missing_copy(service, record)
+        }
+    })
+}
+
+/// Returns the hazard of starting a service, if the record says that its data is still in an anonymous volume.
+pub fn of_missing_copy(service: &Service, record: &DataRecord) -> Option<Hazard> {
+    let mut holders = record.holders.values();
+    if record.carried_from.is_none() || !holders.any(|holder| holder.services.contains(&service.name)) {
+        return None;
+    }
     Some(Hazard {
         path: mounts_of(service),
         harm: format!(
-            "service `{}` would start without its data, whose copy to volume `{}` was interrupted",
+            "service `{}` would start without its data, which is not copied to volume `{}` yet",
             service.name, record.key
         ),
-        remedy: "run `hoist up` with the same volumes to complete it".to_owned(),
+        remedy: "first run `hoist up` with the volumes that it had".to_owned(),
         acceptance: Some(Acceptance::start_empty([&record.key])),
     })
 }

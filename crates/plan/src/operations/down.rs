@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::left_running::LeftRunning;
 use crate::backups::continuity;
 use crate::containers::container_changes;
+use crate::data::carry_over;
 use crate::dependencies::Dependencies;
 use crate::operations::orphans;
 use crate::resources::{anonymous_volumes, networks, objects, volumes};
@@ -116,6 +117,10 @@ pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions
         ..Plan::default()
     };
     services(&mut plan, project, observed, options);
+    if !options.volumes {
+        let is_removed = |name: &str| plan.steps.iter().any(|step| step.action.service() == Some(name));
+        plan.data_records = carry_over::postponed(project, observed, is_removed);
+    }
     continuity::note_end(&mut plan, observed);
     let workloads: Vec<usize> = (0..plan.steps.len()).collect();
     if options.keep_resources {

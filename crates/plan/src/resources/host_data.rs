@@ -32,6 +32,7 @@ impl HostData {
             .map(|volume| volume.name.clone())
             .collect();
         names.sort();
+        names.dedup();
         HostData::Volumes(names)
     }
 

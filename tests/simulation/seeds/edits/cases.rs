@@ -9,7 +9,9 @@ use super::file::Edit::{
 use super::file::{ComposeFile, POOL, Storage};
 use super::session::Outcome::{self, Done, Refused};
 use super::session::Session;
-use super::session::Step::{self, Accept, Crash, DeleteVolume, DownAndUp, Drain, Edit, Restart, Rollback, Scale, Up};
+use super::session::Step::{
+    self, Accept, Crash, DeleteVolume, DownAndUp, Drain, Edit, Restart, Rollback, Scale, StopAndStart, Unshare, Up,
+};
 use crate::seeds::aged_pool::in_virtual_time;
 use crate::seeds::invariants::Violation;
 use crate::seeds::variable;
@@ -28,6 +30,11 @@ const fn database(mut file: ComposeFile) -> ComposeFile {
 
 const fn containers(mut file: ComposeFile) -> ComposeFile {
     file.as_containers = true;
+    file
+}
+
+const fn shared(mut file: ComposeFile) -> ComposeFile {
+    file.is_shared = true;
     file
 }
 
@@ -50,6 +57,17 @@ fn anonymous_volumes_keep_their_data() {
         ("renamed in a clone", OF_IMAGE, &[(Step::UpFromClone, Done), (Edit(ServiceName), Refused)]),
         ("containers", containers(ANONYMOUS), &[(Edit(Variable), Done), (Crash, Done), (Drain, Done)]),
         ("other runtime", containers(OF_IMAGE), &[(Edit(Runtime), Done), (Rollback, Done)]),
+    ];
+    check(cases);
+}
+
+#[test]
+fn data_that_is_still_in_an_anonymous_volume_is_carried_over() {
+    #[rustfmt::skip]
+    let cases: &[Case] = &[
+        ("up", shared(ANONYMOUS), &[(Unshare, Done), (Restart, Refused), (Up, Done), (Crash, Done)]),
+        ("stop", shared(OF_IMAGE), &[(Unshare, Done), (StopAndStart, Refused), (StopAndStart, Done)]),
+        ("down", shared(database(OF_IMAGE)), &[(Unshare, Done), (DownAndUp, Done), (Crash, Done)]),
     ];
     check(cases);
 }

@@ -84,6 +84,8 @@ pub struct ComposeFile {
     pub as_containers: bool,
     pub replicas: u64,
     pub on_nfs: bool,
+    /// The volume stays anonymous, as it does on a pool of version 0.2.0.
+    pub is_shared: bool,
     pub major: u32,
     pub minor: u32,
     pub variable: u32,
@@ -103,6 +105,7 @@ impl ComposeFile {
             as_containers: false,
             replicas: 1,
             on_nfs: false,
+            is_shared: false,
             major: 16,
             minor: 0,
             variable: 0,
@@ -169,6 +172,7 @@ impl ComposeFile {
         let target = self.target();
         let mut volumes = json!({});
         match self.storage {
+            _ if self.is_shared => service["volumes"] = json!([{"type": "volume", "target": target, "x-shared": true}]),
             Storage::Named => {
                 let key = numbered("data", self.key);
                 service["volumes"] = json!([format!("{key}:{target}")]);

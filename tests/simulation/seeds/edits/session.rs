@@ -42,11 +42,15 @@ pub enum Step {
     Rollback,
     /// `hosts drain` for the host of a replica, and then `hosts activate`.
     Drain,
+    /// `stop`, `start`, which has the outcome, and `up`.
+    StopAndStart,
     DownAndUp,
     /// The same, with a `docker volume rm` between them.
     DeleteVolume,
     /// No command: the process of a replica is killed.
     Crash,
+    /// No command: the file loses `x-shared`, so a replica has data in an anonymous volume.
+    Unshare,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -157,6 +161,11 @@ impl Session {
                     .await?
             }
             Step::Drain => self.drain().await?,
+            Step::StopAndStart => self.stop_and_start().await?,
+            Step::Unshare => {
+                self.file.is_shared = false;
+                Outcome::Done
+            }
             Step::DownAndUp => self.down_and_up(BTreeSet::new()).await?,
             Step::DeleteVolume => self.down_and_up(self.volumes()).await?,
             Step::Crash => {
@@ -229,6 +238,17 @@ impl Session {
             .await?;
         self.command(async |project, operator| manage_hosts::activate(&project, operator, &hosts).await)
             .await?;
+        Ok(outcome)
+    }
+
+    async fn stop_and_start(&mut self) -> Result<Outcome, Violation> {
+        let options = lifecycle::StopOptions::default();
+        self.command(async |project, operator| lifecycle::stop(&all_services(project), operator, &options).await)
+            .await?;
+        let outcome = self
+            .command(async |project, operator| lifecycle::start(&all_services(project), operator, false).await)
+            .await?;
+        self.up(self.file, &UpOptions::default()).await?;
         Ok(outcome)
     }
 

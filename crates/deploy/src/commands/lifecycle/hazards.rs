@@ -1,13 +1,14 @@
-//! Refuses to start or restart a service of a pool without its data.
+//! Keeps the data of a pool's services while they stop, start and restart.
 
 use std::collections::BTreeSet;
 
 use super::targets::Targets;
 use crate::error::{DeployError, LocatedError};
 use crate::session::Session;
+use hoist_engine::data_records::DataRecord;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Observation, stopped};
-use hoist_plan::data::{self, DataSource};
+use hoist_plan::data::{self, DataSource, carry_over};
 use hoist_plan::hazard;
 use hoist_plan::resources::anonymous_volumes;
 
@@ -24,6 +25,8 @@ pub(super) async fn check_start(
         let Some((found, service)) = stopped.zip(project.services.get(name)) else {
             continue;
         };
+        let records = observed.data_records.iter();
+        hazards.extend(records.filter_map(|record| hazard::of_missing_copy(service, record)));
         for record in observed
             .data_records
             .iter()
@@ -64,4 +67,21 @@ pub(super) fn check_restart(
         hazard::of_new_replica(&session.project, name, running.len() as u64, &paths)
     };
     LocatedError::refuse(&session.project, services.iter().filter_map(of_service).collect())
+}
+
+/// Swarm deletes the anonymous volumes of a replica that it stops. Returns the records that keep them.
+pub(super) async fn kept_by_stop(
+    session: &Session,
+    targets: &Targets,
+    services: &BTreeSet<String>,
+) -> Result<Vec<DataRecord>, DeployError> {
+    let replicas = targets.replicas.iter().map(|replica| &replica.container);
+    let stopping = replicas.filter(|found| found.is_task() && found.is_running() && services.contains(found.service()));
+    if anonymous_volumes::paths(stopping).is_empty() {
+        return Ok(Vec::new());
+    }
+    let observed = session.observe_existing().await?;
+    Ok(carry_over::postponed(&targets.defined, &observed, |name| {
+        services.contains(name)
+    }))
 }

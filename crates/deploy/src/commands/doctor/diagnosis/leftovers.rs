@@ -52,6 +52,12 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
             let command = up(examined, &container.labels);
             add(Severity::Warning, &container.name, cause, command);
         }
+        // Without its holder, Swarm would delete the data that the next `up` copies.
+        if container.volumes.iter().any(|volume| volume.is_anonymous())
+            && container.labels.contains_key(labels::HOLDS_VOLUME)
+        {
+            continue;
+        }
         let kinds = [(labels::RELAY, "an image"), (labels::HOLDS_VOLUME, "a volume")];
         if let Some((_, kind)) = kinds.iter().find(|(label, _)| container.labels.contains_key(*label)) {
             let cause = format!("the container belongs to a copy of {kind} that is running or was interrupted");
