@@ -78,6 +78,9 @@ impl<'a> Run<'a> {
                     Acquisition::AfterWaiting => return Ok(None),
                 }
             }
+            if planning::pulls(&changing) && Box::pin(self.provide_mirror(&prepared, &observed)).await? {
+                continue;
+            }
             let (session, unpulled) = Box::pin(self.inspect(&prepared, &mut observed, changing)).await?;
             let mut change = Box::pin(self.plan(&session, &observed, volumes)).await?;
             if self.has_put_off_the_lock(&session, &observed, &change.planned).await {
@@ -279,6 +282,8 @@ pub(crate) struct SoFar {
     builds_late: bool,
     /// The images that need no build and no pull.
     promoted: Promoted,
+    /// The registry mirror has had its steps ahead of the plan.
+    has_mirror: bool,
     /// A killed `save` has paused containers of the project.
     is_paused: bool,
     /// Steps may have changed the project.

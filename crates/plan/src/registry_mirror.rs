@@ -10,10 +10,11 @@ use std::collections::{BTreeMap, HashMap};
 
 use super::plan_builder::{PlanBuilder, StepId};
 use super::resources::encryption;
-use super::{Action, ServicePlan, digest, ingress};
+use super::{Action, Intent, Plan, ServicePlan, Situation, digest, ingress};
 use crate::resources::networks;
 use crate::swarm::spec_parts;
 use crate::swarm::stored_spec;
+use hoist_compose::Project;
 use hoist_engine::observation::{Cluster, ObservedService, ObservedTask, TaskState};
 use hoist_engine::{labels, models};
 
@@ -165,6 +166,14 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) -> Option
         .iter()
         .any(|(service, tasks)| service.name == NAME && is_up(service, tasks, cluster));
     (changes || cache_runs).then_some(step)
+}
+
+/// Plans only the mirror, if pulls must wait for it. A command pulls new images before it can plan its services.
+pub fn before_pulls(project: &Project, situation: Situation<'_>, intent: &Intent) -> Option<Plan> {
+    let cluster = situation.observed.cluster.as_ref()?;
+    let mut builder = PlanBuilder::new(project, situation, intent);
+    settle(&mut builder, cluster)?;
+    Some(builder.finish())
 }
 
 fn is_up(service: &ObservedService, tasks: &[ObservedTask], cluster: &Cluster) -> bool {

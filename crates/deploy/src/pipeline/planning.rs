@@ -9,11 +9,11 @@ use crate::error::DeployError;
 use crate::session::Session;
 use crate::session::inspection::Changing;
 use crate::state::paused_for_save;
-use crate::steps::host_paths;
+use crate::steps::{execute, host_paths};
 use hoist_engine::Observation;
 use hoist_plan::operations::cloud_volumes::relabel;
 use hoist_plan::swarm::trial;
-use hoist_plan::{Action, Note};
+use hoist_plan::{Action, Note, registry_mirror};
 
 /// Returns whether [`Run::inspect`] may pull an image.
 pub(super) fn pulls(changing: &[Changing<'_>]) -> bool {
@@ -61,6 +61,24 @@ impl<'a> Run<'a> {
             (Observes::Everything, Some(intent)) => session.may_change(observed, intent).await,
             _ => Vec::new(),
         }
+    }
+
+    /// Starts the pool's registry mirror, through which [`Self::inspect`] pulls. Returns whether the pool has changed.
+    pub(super) async fn provide_mirror(
+        &mut self,
+        session: &Session,
+        observed: &Observation,
+    ) -> Result<bool, DeployError> {
+        let (Some(held), Some(intent), false) = (self.held, self.description.intent, self.so_far.has_mirror) else {
+            return Ok(false);
+        };
+        let Some(plan) = registry_mirror::before_pulls(&session.project, session.situation(observed), intent) else {
+            return Ok(false);
+        };
+        self.list_images(session).await;
+        self.so_far.has_mirror = true;
+        self.so_far.changes += execute::whole(held, &plan, &session.step_context()).await?;
+        Ok(true)
     }
 
     /// Returns the session for the other stages, whose project has its implicit volumes, and the error of an image that
