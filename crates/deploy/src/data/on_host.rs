@@ -57,8 +57,8 @@ impl KnownPaths {
         self
     }
 
-    /// Returns the paths that pin a service to the host or were written to there, as volumes, and its
-    /// [`held_originals`].
+    /// Returns the paths that pin a service to the host or were written to there, as volumes, and the anonymous
+    /// volumes that it holds for a copy.
     pub async fn with_data(&self, engine: &Engine) -> Result<Vec<ObservedVolume>, EngineError> {
         let containers = engine.containers(&[labels::PROJECT]).await?;
         // The value says whether something that cannot move by itself uses the path on this host.
