@@ -15,8 +15,8 @@ use std::path::Path;
 use crate::operator::Operator;
 use crate::state::known_projects;
 use crate::state::revisions::Revisions;
+use crate::steps::carry_over::delete_original;
 use hoist_compose::Project;
-use hoist_engine::data_records::AnonymousVolume;
 use hoist_engine::error::Logged;
 use hoist_engine::observation::{ObservedContainer, ObservedNode, ObservedVolume};
 use hoist_engine::{Engine, EngineError, Engines, Observation, labels};
@@ -161,14 +161,6 @@ pub(crate) async fn record_deletion(
             manager.store_data_record(&record).await?;
         }
     }
-    Ok(())
-}
-
-/// Deletes the anonymous volume that was held for a [copy](data::carry_over).
-pub(crate) async fn delete_original(engine: &Engine, original: &AnonymousVolume) -> Result<(), EngineError> {
-    engine.release_volume(&original.name).await?;
-    // An ended container may still have it, and takes it along.
-    engine.remove_volume(&original.name, false).await.logged();
     Ok(())
 }
 

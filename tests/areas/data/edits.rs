@@ -130,7 +130,7 @@ fn anonymous_data_is_carried_over_although_up_is_killed() {
 }
 
 #[test]
-fn anonymous_data_outlasts_stop_and_down_until_an_option_deletes_it() {
+fn anonymous_data_outlasts_stop_and_down() {
     let project = empty_project("held");
     let service = "{<<: *tiny, volumes: [{type: volume, target: /rows, x-shared: true}]}";
     let file = format!(

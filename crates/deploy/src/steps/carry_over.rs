@@ -8,7 +8,7 @@ use crate::step_context::StepContext;
 use crate::steps::containers;
 use crate::wait::condition::INTERVAL;
 use hoist_engine::data_records::AnonymousVolume;
-use hoist_engine::error::unless_missing;
+use hoist_engine::error::{Logged, unless_missing};
 use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{Engine, EngineError, Progress, labels, stopped, volume_copy};
 use hoist_plan::data::carry_over::CarryOver;
@@ -74,8 +74,16 @@ pub(super) async fn run(context: &StepContext, planned: &CarryOver) -> Result<()
             manager.store_data_record(&record).await?;
         }
     }
-    crate::data::delete_original(source, from).await?;
+    delete_original(source, from).await?;
     report(ResourceProgress::Created);
+    Ok(())
+}
+
+/// Deletes the anonymous volume that was held for a copy.
+pub(crate) async fn delete_original(engine: &Engine, original: &AnonymousVolume) -> Result<(), EngineError> {
+    engine.release_volume(&original.name).await?;
+    // An ended container may still have it, and takes it along.
+    engine.remove_volume(&original.name, false).await.logged();
     Ok(())
 }
 

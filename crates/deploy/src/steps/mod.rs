@@ -4,7 +4,7 @@ pub(crate) mod batches;
 pub mod bind_copies;
 pub(crate) mod builds;
 pub(crate) mod carried_volumes;
-mod carry_over;
+pub(crate) mod carry_over;
 pub(crate) mod container_files;
 mod container_request;
 pub(crate) mod containers;
