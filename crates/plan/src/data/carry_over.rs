@@ -80,10 +80,10 @@ pub(crate) fn push(builder: &mut PlanBuilder<'_>, service: &Service, before: &mu
 }
 
 /// Returns the records that keep the anonymous data of Swarm services whose only replica ends without a successor.
-pub fn postponed(project: &Project, observed: &Observation, ends: impl Fn(&str) -> bool) -> Vec<DataRecord> {
+pub fn postponed(project: &Project, observed: &Observation, stops: impl Fn(&str) -> bool) -> Vec<DataRecord> {
     let mut records = Vec::new();
     for found in observed.services.iter().filter(|found| found.replicas == Some(1)) {
-        let Some(name) = found.labels.get(labels::SERVICE).filter(|name| ends(name)) else {
+        let Some(name) = found.labels.get(labels::SERVICE).filter(|name| stops(name)) else {
             continue;
         };
         let service = project.services.get(name);
