@@ -11,7 +11,7 @@ mod running;
 
 use std::fmt;
 
-pub use self::anonymous::{of_missing_copy, of_new_replica};
+pub use self::anonymous::{of_missing_copy, of_new_replicas};
 pub use self::empty_start::{of_deleted, of_other_names};
 pub use self::running::problems;
 use crate::PlanError;

@@ -75,7 +75,9 @@ pub struct Plan {
     pub host_paths: Vec<host_paths::HostPath>,
     /// Records of volumes and paths that must be stored before the first step runs.
     pub data_records: Vec<hoist_engine::data_records::DataRecord>,
-    /// The record of a preview, which must be stored before those.
+    /// Anonymous volumes that no step copies, and that must outlast their replicas. Each has a name for messages.
+    pub set_aside: BTreeMap<hoist_engine::data_records::AnonymousVolume, String>,
+    /// The record of a preview, which must be stored before the other records.
     pub preview: Option<hoist_engine::previews::Preview>,
     /// The keys of volumes and paths that start empty. The pipeline gives their backups a new generation.
     pub starting_empty: BTreeSet<String>,

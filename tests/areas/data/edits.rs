@@ -149,6 +149,9 @@ fn anonymous_data_outlasts_stop_and_down() {
     assert_eq!(replicas(&project, "db"), [1]);
     project.hoist(&["stop", "db", "old"]);
     says(&project, "start db", 1, "first run `hoist up`");
+    std::fs::rename(project.path("compose.yaml"), project.path("elsewhere.yaml")).unwrap();
+    says(&project, "start db", 1, "first run `hoist up`");
+    std::fs::rename(project.path("elsewhere.yaml"), project.path("compose.yaml")).unwrap();
     project.hoist(&["down", "--volumes", "old"]);
     assert_eq!(lab.docker(&["ps", "-aqf", "name=hoist-holds"]).lines().count(), 1);
     project.hoist(&["down"]);
@@ -159,4 +162,29 @@ fn anonymous_data_outlasts_stop_and_down() {
         assert_eq!(in_service(&project, service, "cat /rows/a"), service);
     }
     assert_eq!(lab.docker(&["ps", "-aqf", "name=hoist-holds"]), "");
+}
+
+#[test]
+fn anonymous_data_of_several_replicas_outlasts_stop_and_down() {
+    let project = empty_project("aside");
+    let file = format!(
+        "{}services:
+  web: {{<<: *tiny, volumes: [{{type: volume, target: /rows, x-shared: true}}], deploy: {{replicas: 2}}}}",
+        TINY.replace("count: 2", "count: 1")
+    );
+    project.compose(&file);
+    project.hoist(&["up"]);
+    in_service(&project, "web", "echo kept >/rows/a");
+    project.compose(&file.replace(", x-shared: true", ""));
+
+    says(&project, "restart web", 1, "would lose its data at `/rows`");
+    says(&project, "down --hosts", 12, "`web.rows`");
+    says(&project, "stop web", 0, "releases it there");
+    project.hoist(&["down"]);
+
+    let lab = host(&project, "lab-1");
+    assert_eq!(lab.docker(&["ps", "-aqf", "name=hoist-holds"]).lines().count(), 2);
+    let rows = "cat /var/lib/docker/volumes/*/_data/a";
+    assert_eq!(inside(&lab.id, rows).trim(), "kept");
+    assert!(!project.run(&["doctor"]).output().contains("hoist-holds"));
 }

@@ -71,7 +71,7 @@ fn drain_lists_services_that_can_and_cannot_move() {
     ]);
     replica.volumes = anonymous("/data");
     let found = draining("lab-2", &nodes, &services, &tasks, &[container, replica]);
-    assert_eq!(found.moves[0].data.as_deref(), Some("`/data`"));
+    assert_eq!(found.moves[0].data, ["/data"]);
     let moves: Vec<_> = (found.moves.iter())
         .map(|one| {
             (

@@ -220,7 +220,7 @@ impl Planner for Down<'_> {
             let mut losses = Vec::new();
             if self.removes_hosts() {
                 let removal = options.host_removal();
-                (_, losses) = remove_hosts::losses(project, operator, removal, &plan.data_records).await?;
+                (_, losses) = remove_hosts::losses(project, operator, removal, &plan).await?;
             }
             let left = plan::left_running(applied, observed, &options.what);
             if options.hosts && !options.force && !left.is_empty() {

@@ -189,11 +189,11 @@ impl Lifecycle<'_> {
                 }
                 targets.check_created(&services)?;
                 targets.leave_out_swarm_services(&mut services, |_| true)?;
-                hazards::check_start(session, observed, &services).await?;
+                hazards::check_start(session, &targets, observed, &services).await?;
             }
             Change::Stop(_) => {
                 targets.leave_out_swarm_services(&mut services, |_| true)?;
-                plan.data_records = hazards::kept_by_stop(session, &targets, &services).await?;
+                hazards::keep_through_stop(&mut plan, session, &targets, &services).await?;
             }
             Change::Restart(options) => {
                 let named = std::mem::replace(&mut services, targets.existing());
@@ -202,8 +202,8 @@ impl Lifecycle<'_> {
                     named.contains(service) || !(options.no_deps || follows.is_disjoint(&named))
                 });
                 targets.leave_out_swarm_services(&mut services, |found| !swarm::replaces_ended_replicas(found))?;
-                hazards::check_start(session, observed, &services).await?;
-                hazards::check_restart(session, &targets, &services)?;
+                hazards::check_start(session, &targets, observed, &services).await?;
+                hazards::check_restart(&targets, &services)?;
             }
             Change::Pause(_) => {}
             Change::Remove(confirmed, options) => return remove::plan(targets, observed, confirmed, options).await,

@@ -314,9 +314,9 @@ fn announce(host: &str, found: &Draining, operator: &Operator) {
             .warn(format!("{} cannot leave `{host}`{stops}: {}", stay.what, stay.why));
     }
     for one in &found.moves {
-        if let Some(paths) = &one.data {
+        for path in &one.data {
             operator.events.warn(format!(
-                    "service {} loses its data at {paths} when it leaves `{host}`: anonymous volumes are deleted with the replicas",
+                    "service {} loses its data at `{path}` when it leaves `{host}`: anonymous volumes are deleted with the replicas",
                     one.service
                 ));
         }

@@ -22,11 +22,11 @@ use crate::steps::resources;
 use hoist_bootstrap::known_cluster;
 use hoist_bootstrap::pki::HostLogin;
 use hoist_compose::Project;
-use hoist_engine::data_records::DataRecord;
 use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::observation::ObservedVolume;
 use hoist_engine::{Engines, labels};
 use hoist_hosts::{Host, HostError, ProviderKind};
+use hoist_plan::data::as_volume;
 use hoist_plan::hazard::{Acceptance, Hazard};
 use hoist_plan::operations::hosts;
 use hoist_plan::resources::host_data::HostData;
@@ -111,7 +111,7 @@ async fn remove(
         }
         Err(error) => return Err(error),
     };
-    let losses = Box::pin(check(project, operator, &survey, removal, &[])).await?;
+    let losses = Box::pin(check(project, operator, &survey, removal, &Plan::default())).await?;
     let (own, others) = own_and_others(project, &survey);
     for message in losses {
         operator.events.warn(message);
@@ -212,22 +212,22 @@ fn own_and_others(project: &Project, survey: &PoolSurvey) -> (Vec<Host>, Vec<Hos
     all.partition(|host| project.hosts.contains_key(&host.group))
 }
 
-/// Returns the data that [`remove_hosts`] would delete, or the error with which it would refuse. The command stores
-/// `new_records` before that.
+/// Returns the data that [`remove_hosts`] would delete, or the error with which it would refuse. The command runs
+/// `plan` before that.
 pub(crate) async fn losses(
     project: &Project,
     operator: &Operator,
     removal: HostRemoval,
-    new_records: &[DataRecord],
+    plan: &Plan,
 ) -> Result<(PoolSurvey, Vec<Note>), DeployError> {
     let survey = survey_unchecked(project, operator).await?;
-    let losses = Box::pin(check(project, operator, &survey, removal, new_records)).await?;
+    let losses = Box::pin(check(project, operator, &survey, removal, plan)).await?;
     Ok((survey, losses.into_iter().map(Note::of).collect()))
 }
 
 /// Plans `remove_hosts`. The notes say which data is lost.
 pub async fn planned(project: &Project, operator: &Operator, removal: HostRemoval) -> Result<Plan, DeployError> {
-    let (survey, notes) = losses(project, operator, removal, &[]).await?;
+    let (survey, notes) = losses(project, operator, removal, &Plan::default()).await?;
     let (own, others) = own_and_others(project, &survey);
     let mut steps = hosts::removals(&own);
     if others.is_empty() {
@@ -261,7 +261,7 @@ async fn check(
     operator: &Operator,
     survey: &PoolSurvey,
     removal: HostRemoval,
-    new_records: &[DataRecord],
+    plan: &Plan,
 ) -> Result<Vec<String>, DeployError> {
     let force = removal.is_forced();
     let mut unlisted = BTreeMap::new();
@@ -286,7 +286,10 @@ async fn check(
         };
         match found {
             Some(Ok(mut found)) => {
-                found.extend(on_host::held_originals(new_records, &host.name));
+                found.extend(on_host::held_originals(&plan.data_records, &host.name));
+                let set_aside = plan.set_aside.iter().filter(|(volume, _)| volume.host == host.name);
+                let names: BTreeSet<&String> = set_aside.map(|(_, name)| name).collect();
+                found.extend(names.iter().map(|name| as_volume(&project.name, name, &host.name)));
                 let loss = HostData::of(&found).blocker(host.provider);
                 warnings.extend(loss.map(|loss| format!("host `{}`: {loss}", host.name)));
                 // The machine continues to exist, with its data.

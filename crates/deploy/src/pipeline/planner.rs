@@ -313,6 +313,6 @@ impl<S> Planned<S> {
 
     pub(super) fn changes_nothing(&self) -> bool {
         let has_records = !self.plan.data_records.is_empty() || self.plan.preview.is_some();
-        self.plan.steps.is_empty() && !has_records && self.services.is_empty()
+        self.plan.steps.is_empty() && !has_records && self.plan.set_aside.is_empty() && self.services.is_empty()
     }
 }

@@ -14,7 +14,7 @@ use hoist_engine::{Engine, EngineError, Progress, labels, stopped, volume_copy};
 use hoist_plan::data::carry_over::CarryOver;
 use hoist_plan::{Action, Plan};
 
-/// Keeps the originals of a plan's copies, also of postponed ones, from being deleted with their replicas.
+/// Keeps the anonymous volumes that a plan copies, postpones or sets aside from being deleted with their replicas.
 pub(super) async fn hold_originals(plan: &Plan, context: &StepContext) -> Result<(), EngineError> {
     let of_steps = plan.steps.iter().filter_map(|step| match &step.action {
         Action::CarryOver { carry_over } => Some(&carry_over.from),
@@ -24,7 +24,7 @@ pub(super) async fn hold_originals(plan: &Plan, context: &StepContext) -> Result
         .data_records
         .iter()
         .filter_map(|record| record.carried_from.as_ref());
-    let originals: BTreeSet<&AnonymousVolume> = of_steps.chain(of_records).collect();
+    let originals: BTreeSet<&AnonymousVolume> = of_steps.chain(of_records).chain(plan.set_aside.keys()).collect();
     for AnonymousVolume { host, name } in originals {
         let engine = context.engine(host)?;
         if !hold_existing(engine, name).await? {

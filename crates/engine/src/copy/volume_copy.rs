@@ -229,6 +229,7 @@ pub async fn digest(mut queue: mpsc::Receiver<Bytes>) -> io::Result<ArchiveDiges
     reading.await.map_err(io::Error::other)?
 }
 
-fn holder(volume: &str) -> String {
+/// Returns the name of the container that [`Engine::hold_volume`] creates.
+pub fn holder(volume: &str) -> String {
     format!("hoist-holds-{volume}")
 }

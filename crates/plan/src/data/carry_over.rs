@@ -2,19 +2,21 @@
 //!
 //! Swarm deletes the anonymous volume as soon as its replica is gone. So the volume's record names the original, and a
 //! container holds it, from before the first step until the copy is verified. The next `up` completes an interrupted
-//! copy from there. It also makes the copies that `stop` and `down` have [postponed].
+//! copy from there. It also makes the copies that `stop` and `down` have postponed: see [`keep_through_stop`].
+
+use std::collections::BTreeSet;
 
 use super::DataSource;
 use super::implicit::{self, is_at};
 use super::location::Location;
 use crate::plan_builder::{PlanBuilder, StepId};
-use crate::resources::anonymous_volumes;
+use crate::resources::anonymous_volumes::{self, AnonymousData};
 use crate::running_service::RunningService;
-use crate::{Action, VolumePlan, engine_types};
+use crate::{Action, Note, Plan, VolumePlan, engine_types};
 use hoist_compose::model::{MountKind, Project, Service};
 use hoist_engine::data_records::{AnonymousVolume, DataHolder, DataRecord};
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::{Observation, labels};
+use hoist_engine::{Observation, labels, volume_copy};
 
 /// The copy of one anonymous volume, during which its service is stopped.
 #[derive(Debug, Clone)]
@@ -79,11 +81,17 @@ pub(crate) fn push(builder: &mut PlanBuilder<'_>, service: &Service, before: &mu
     }
 }
 
-/// Returns the records that keep the anonymous data of Swarm services whose only replica ends without a successor.
-pub fn postponed(project: &Project, observed: &Observation, stops: impl Fn(&str) -> bool) -> Vec<DataRecord> {
-    let mut records = Vec::new();
-    for found in observed.services.iter().filter(|found| found.replicas == Some(1)) {
-        let Some(name) = found.labels.get(labels::SERVICE).filter(|name| stops(name)) else {
+/// Keeps the anonymous data of Swarm services whose replicas end without successors.
+///
+/// The data of a single replica gets a record, so that the next `up` copies it. No volume can take the place of several,
+/// so those are only set aside.
+pub fn keep_through_stop(plan: &mut Plan, project: &Project, observed: &Observation, stopping: &BTreeSet<String>) {
+    for found in &observed.services {
+        let Some(name) = found
+            .labels
+            .get(labels::SERVICE)
+            .filter(|name| stopping.contains(*name))
+        else {
             continue;
         };
         let service = project.services.get(name);
@@ -95,27 +103,43 @@ pub fn postponed(project: &Project, observed: &Observation, stops: impl Fn(&str)
             if shared.any(|target| super::contains(target, &data.target)) {
                 continue;
             }
-            let key = implicit::key(name, &data.target);
-            let source = DataSource {
-                name: implicit::volume_name(project, &key),
-                key,
-                former_path: None,
-            };
-            let node = ObservedNode::of_host(observed.nodes(), &data.volume.host);
-            let holder = DataHolder {
-                node: node.map(|node| node.id.clone()).unwrap_or_default(),
-                services: [name.clone()].into(),
-                ..DataHolder::default()
-            };
-            records.push(DataRecord {
-                holders: [(data.volume.host.clone(), holder)].into(),
-                awaited: true,
-                carried_from: Some(data.volume),
-                ..Location::of(project, &source, observed).current_record()
-            });
+            if found.replicas == Some(1) {
+                plan.data_records.push(postponed(project, observed, name, data));
+            } else {
+                plan.notes.push(Note::of(format!(
+                    "the next replicas of `{name}` start without the data at `{}`, which stays in volume `{}` on {}; \
+                     `docker rm {}` releases it there",
+                    data.target,
+                    data.volume.name,
+                    data.volume.host,
+                    volume_copy::holder(&data.volume.name)
+                )));
+                plan.set_aside.insert(data.volume, implicit::key(name, &data.target));
+            }
         }
     }
-    records
+}
+
+/// Returns the record of a copy that the next `up` makes.
+fn postponed(project: &Project, observed: &Observation, service: &str, data: AnonymousData) -> DataRecord {
+    let key = implicit::key(service, &data.target);
+    let source = DataSource {
+        name: implicit::volume_name(project, &key),
+        key,
+        former_path: None,
+    };
+    let node = ObservedNode::of_host(observed.nodes(), &data.volume.host);
+    let holder = DataHolder {
+        node: node.map(|node| node.id.clone()).unwrap_or_default(),
+        services: [service.to_owned()].into(),
+        ..DataHolder::default()
+    };
+    DataRecord {
+        holders: [(data.volume.host.clone(), holder)].into(),
+        awaited: true,
+        carried_from: Some(data.volume),
+        ..Location::of(project, &source, observed).current_record()
+    }
 }
 
 /// Returns the original of a copy that an earlier command has not completed.

@@ -1,6 +1,6 @@
 //! Finds data in anonymous volumes that a plan would delete or leave behind, because it cannot carry it over.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Acceptance, Hazard, mounts_of};
 use crate::data::implicit::{self, is_at};
@@ -12,7 +12,7 @@ use crate::running_service::RunningService;
 use crate::shell::word;
 use crate::swarm::service_changes::is_global;
 use crate::{Intent, backups};
-use hoist_compose::model::{Mount, MountKind, Project, Service};
+use hoist_compose::model::{MountKind, Project, Service};
 use hoist_engine::data_records::DataRecord;
 
 /// Checks a service of the file.
@@ -41,13 +41,8 @@ pub(super) fn find(builder: &PlanBuilder<'_>, service: &Service) -> Vec<Hazard> 
         if is_not_kept || is_copied || is_given_up || unnamed.contains(&path) && !is_global(service) {
             continue;
         }
-        let remedy = if is_global(service) {
-            "copy what you need with `hoist cp` first".to_owned()
-        } else if copies.len() > 1 {
-            format!(
-                "to keep the data of one replica, run `hoist scale {}=1`, and `hoist up` with one replica",
-                word(name)
-            )
+        let remedy = if is_global(service) || copies.len() > 1 {
+            keeping_one_of_several(service)
         } else if intent.in_service().is_some() {
             "to keep the data, run `hoist up` without `--upgrade`".to_owned()
         } else {
@@ -84,22 +79,43 @@ pub(super) fn of_leaving(builder: &PlanBuilder<'_>) -> Vec<Hazard> {
     hazards
 }
 
-/// Returns the hazard of a command other than `up` that replaces the only replica of a Swarm service, which has data in
+/// Returns the hazards of a command other than `up` that replaces replicas of a Swarm service, which have data in
 /// anonymous volumes at these `paths`.
-pub fn of_new_replica(project: &Project, name: &str, replicas: u64, paths: &str) -> Option<Hazard> {
-    let service = project.services.get(name)?;
-    let is_not_kept = |mount: &Mount| {
-        matches!(mount.kind, MountKind::Volume { volume: None, .. }) && service.shared_mounts.contains(&mount.target)
+pub fn of_new_replicas(project: &Project, name: &str, replicas: u64, paths: &BTreeSet<&str>) -> Vec<Hazard> {
+    let Some(service) = project.services.get(name) else {
+        return Vec::new();
     };
-    if replicas != 1 || implicit::ends(project, service) || service.mounts.iter().any(is_not_kept) {
-        return None;
+    if implicit::ends(project, service) {
+        return Vec::new();
     }
-    Some(Hazard {
-        path: mounts_of(service),
-        harm: format!("service `{name}` would lose its data at {paths}, which is in an anonymous volume"),
-        remedy: "first run `hoist up`, which moves the data to a named volume".to_owned(),
-        acceptance: None,
-    })
+    let is_kept = |path: &str| !service.shared_mounts.iter().any(|target| data::contains(target, path));
+    let of_path = |path: &&str| {
+        let (remedy, acceptance) = if replicas == 1 && !is_global(service) {
+            let remedy = "first run `hoist up`, which moves the data to a named volume";
+            (remedy.to_owned(), None)
+        } else {
+            (
+                keeping_one_of_several(service),
+                Some(Acceptance::not_kept(service, path)),
+            )
+        };
+        Hazard {
+            acceptance,
+            ..hazard(mounts_of(service), name, path, remedy)
+        }
+    };
+    paths.iter().filter(|path| is_kept(path)).map(of_path).collect()
+}
+
+/// Returns the remedy for a service whose replicas each have their own data.
+fn keeping_one_of_several(service: &Service) -> String {
+    if is_global(service) {
+        return "copy what you need with `hoist cp` first".to_owned();
+    }
+    format!(
+        "to keep the data of one replica, run `hoist scale {}=1`, and `hoist up` with one replica",
+        word(&service.name)
+    )
 }
 
 /// Returns the anonymous volumes of a service that are neither copied nor given up, by their path.

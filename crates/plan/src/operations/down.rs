@@ -118,8 +118,9 @@ pub fn down(project: &Project, observed: &Observation, options: &DownPlanOptions
     };
     services(&mut plan, project, observed, options);
     if !options.volumes {
-        let is_removed = |name: &str| plan.steps.iter().any(|step| step.action.service() == Some(name));
-        plan.data_records = carry_over::postponed(project, observed, is_removed);
+        let removed = plan.steps.iter().filter_map(|step| step.action.service());
+        let removed = removed.map(str::to_owned).collect();
+        carry_over::keep_through_stop(&mut plan, project, observed, &removed);
     }
     continuity::note_end(&mut plan, observed);
     let workloads: Vec<usize> = (0..plan.steps.len()).collect();

@@ -79,9 +79,8 @@ pub struct ServiceMove {
     pub onto: Vec<String>,
     /// The exact image, if no registry has it. The other hosts get it from this one.
     pub image: Option<ImageName>,
-    /// Paths of anonymous volumes whose data is deleted with the replicas on this host:
-    /// `` `/data`, `/logs` ``.
-    pub data: Option<String>,
+    /// Paths of anonymous volumes whose data is deleted with the replicas on this host.
+    pub data: Vec<String>,
     /// Whether new replicas can start on other hosts before these stop. `Err`: why not, which means
     /// an interruption.
     pub overlap: Result<(), String>,
@@ -124,7 +123,7 @@ pub fn draining(
         (containers.iter()).partition(|container| container.labels.contains_key(labels::TASK));
     let data = |service: &ObservedService| {
         let own = of_cluster.iter().copied().filter(|found| is_of(found, service));
-        anonymous_volumes::list(&anonymous_volumes::paths(own))
+        anonymous_volumes::paths(own).into_iter().map(str::to_owned).collect()
     };
     for service in services {
         let running: Vec<&ObservedTask> = tasks

@@ -147,3 +147,20 @@ fn global_service_keeps_anonymous_data_until_it_is_given_up() {
     let accepted = pool.plan(&changed, &starting_empty("agent.state")).unwrap();
     assert_eq!(mounts(&accepted, "agent"), ["shop_agent.state:/state"]);
 }
+
+#[test]
+fn data_of_several_replicas_is_set_aside_but_never_replaced() {
+    let text = "services: {web: {image: 'web:1', deploy: {replicas: 2}}}";
+    let mut pool = Pool::with(text);
+    (0..2).for_each(|_| pool.add_anonymous("web", "/data"));
+    let down = |text| hoist_plan::down(&file(text), &pool.0, &Default::default());
+    let restart = |text| hazard::of_new_replicas(&file(text), "web", 2, &["/data"].into());
+
+    assert_eq!(down(text).set_aside.len(), 2);
+    let line = "{type: volume, target: /data, x-shared: true}";
+    assert!(restart(text)[0].hint().contains(line));
+
+    let accepted = text.replace("deploy", &format!("volumes: [{line}], deploy"));
+    assert!(down(&accepted).set_aside.is_empty());
+    assert_eq!(restart(&accepted), []);
+}

@@ -5,20 +5,20 @@ use std::collections::BTreeSet;
 use super::targets::Targets;
 use crate::error::{DeployError, LocatedError};
 use crate::session::Session;
-use hoist_engine::data_records::DataRecord;
 use hoist_engine::observation::ObservedNode;
 use hoist_engine::{Observation, stopped};
 use hoist_plan::data::{self, DataSource, carry_over};
-use hoist_plan::hazard;
 use hoist_plan::resources::anonymous_volumes;
+use hoist_plan::{Plan, hazard};
 
 /// Swarm would create a volume again that someone has deleted while its service was stopped.
 pub(super) async fn check_start(
     session: &Session,
+    targets: &Targets,
     observed: &Observation,
     services: &BTreeSet<String>,
 ) -> Result<(), DeployError> {
-    let project = &*session.project;
+    let project = &*targets.defined;
     let mut hazards = Vec::new();
     for name in services {
         let stopped = observed.service(name).filter(|found| stopped::is_stopped(found));
@@ -51,37 +51,32 @@ pub(super) async fn check_start(
             ));
         }
     }
-    LocatedError::refuse(&session.project, hazards)
+    LocatedError::refuse(project, hazards)
 }
 
 /// Swarm restarts a replica by replacing it.
-pub(super) fn check_restart(
+pub(super) fn check_restart(targets: &Targets, services: &BTreeSet<String>) -> Result<(), DeployError> {
+    let of_service = |name: &String| {
+        let replicas = targets.on_hosts(name).map(|replica| &replica.container);
+        let paths = anonymous_volumes::paths(replicas.filter(|found| found.is_task() && found.is_running()));
+        let wanted = targets.swarm.get(name).and_then(|found| found.replicas);
+        hazard::of_new_replicas(&targets.defined, name, wanted.unwrap_or_default(), &paths)
+    };
+    LocatedError::refuse(&targets.defined, services.iter().flat_map(of_service).collect())
+}
+
+/// Swarm deletes the anonymous volumes of a replica that it stops. Adds what keeps them to the plan.
+pub(super) async fn keep_through_stop(
+    plan: &mut Plan,
     session: &Session,
     targets: &Targets,
     services: &BTreeSet<String>,
 ) -> Result<(), DeployError> {
-    let of_service = |name: &String| {
-        let replicas = targets.on_hosts(name).map(|replica| &replica.container);
-        let running: Vec<_> = replicas.filter(|found| found.is_task() && found.is_running()).collect();
-        let paths = anonymous_volumes::list(&anonymous_volumes::paths(running.iter().copied()))?;
-        hazard::of_new_replica(&session.project, name, running.len() as u64, &paths)
-    };
-    LocatedError::refuse(&session.project, services.iter().filter_map(of_service).collect())
-}
-
-/// Swarm deletes the anonymous volumes of a replica that it stops. Returns the records that keep them.
-pub(super) async fn kept_by_stop(
-    session: &Session,
-    targets: &Targets,
-    services: &BTreeSet<String>,
-) -> Result<Vec<DataRecord>, DeployError> {
     let replicas = targets.replicas.iter().map(|replica| &replica.container);
     let stopping = replicas.filter(|found| found.is_task() && found.is_running() && services.contains(found.service()));
-    if anonymous_volumes::paths(stopping).is_empty() {
-        return Ok(Vec::new());
+    if !anonymous_volumes::paths(stopping).is_empty() {
+        let observed = session.observe_existing().await?;
+        carry_over::keep_through_stop(plan, &targets.defined, &observed, services);
     }
-    let observed = session.observe_existing().await?;
-    Ok(carry_over::postponed(&targets.defined, &observed, |name| {
-        services.contains(name)
-    }))
+    Ok(())
 }

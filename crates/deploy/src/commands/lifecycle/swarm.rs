@@ -215,24 +215,8 @@ async fn replace_one_by_one(
     Ok(())
 }
 
-/// Returns the running containers of a service. Warns if their successors will not have their data: Hoist keeps only
-/// that of a single replica.
+/// Returns the running containers of a service.
 fn ending_replicas<'a>(targets: &'a Targets, service: &'a str) -> Vec<&'a ObservedContainer> {
     let all = targets.on_hosts(service).map(|replica| &replica.container);
-    let running: Vec<_> = all.filter(|found| found.is_task() && found.is_running()).collect();
-    if targets.swarm[service].replicas != Some(1)
-        && let Some(volume) = running
-            .iter()
-            .flat_map(|found| &found.volumes)
-            .find(|volume| volume.is_anonymous() && !hoist_plan::data::disposable::is_disposable(&volume.target))
-    {
-        targets.context.events.warn_with(
-            format!(
-                "service `{service}` loses its data at `{}`, which is in an anonymous volume",
-                volume.target
-            ),
-            "use a named volume to keep data",
-        );
-    }
-    running
+    all.filter(|found| found.is_task() && found.is_running()).collect()
 }

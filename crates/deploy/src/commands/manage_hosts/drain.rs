@@ -73,10 +73,11 @@ impl Planner for Drain<'_> {
             let of_move = |moved: &ServiceMove| {
                 let found = observed.services.iter().find(|found| found.id == moved.id)?;
                 let name = found.labels.get(labels::SERVICE)?;
-                hazard::of_new_replica(&session.project, name, moved.replicas, moved.data.as_ref()?)
+                let paths = moved.data.iter().map(String::as_str).collect();
+                Some(hazard::of_new_replicas(&session.project, name, moved.replicas, &paths))
             };
             let hazards = all.iter().flat_map(|effects| &effects.moves).filter_map(of_move);
-            LocatedError::refuse(&session.project, hazards.collect())?;
+            LocatedError::refuse(&session.project, hazards.flatten().collect())?;
             for ((host, node), effects) in hosts.into_iter().zip(nodes).zip(all) {
                 planned.outages.extend(effects.lasting_outages(&host));
                 // A real run reports these as they happen.
@@ -97,7 +98,7 @@ fn notes(effects: &Draining) -> impl Iterator<Item = String> {
         let lost = one
             .data
             .iter()
-            .map(|paths| format!("service {} loses its data at {paths}", one.service));
+            .map(|path| format!("service {} loses its data at `{path}`", one.service));
         [format!("service {} moves {} of its replicas", one.service, one.here)]
             .into_iter()
             .chain(lost)

@@ -52,7 +52,7 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
             let command = up(examined, &container.labels);
             add(Severity::Warning, &container.name, cause, command);
         }
-        // Without its holder, Swarm would delete the data that the next `up` copies.
+        // Without its holder, Swarm would delete the data that `stop` or `down` has kept.
         if container.volumes.iter().any(|volume| volume.is_anonymous())
             && container.labels.contains_key(labels::HOLDS_VOLUME)
         {
