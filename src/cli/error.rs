@@ -165,6 +165,7 @@ impl CliError {
                 | DeployError::NoContainers { .. }
                 | DeployError::PlacedBySwarm { .. }
                 | DeployError::PreStopFailed { .. } => 1,
+                DeployError::NoCertificate { .. } => 34,
                 DeployError::AuditBroken { .. } => 50,
                 DeployError::Locked { .. } => 17,
                 DeployError::LockLost { .. } => 18,
@@ -291,6 +292,10 @@ fn hint_of(error: &DeployError) -> Option<String> {
             format!("wait until it has finished; if it was killed, run `hoist -p {project} unlock`")
         }
         DeployError::NoSuchService { known, .. } => format!("use one of the project's services: {}", known.join(", ")),
+        DeployError::NoCertificate { .. } => {
+            "the services are deployed, and the pool keeps trying; follow the warning above, then run `hoist up` again"
+                .into()
+        }
         DeployError::AuditBroken { .. } => {
             "compare the records with an earlier export, and check who has access to the managers".into()
         }

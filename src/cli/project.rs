@@ -17,8 +17,9 @@ use super::settings::Settings;
 use crate::ui::diagnostics;
 use crate::ui::output::Output;
 use hoist_base::difference::confidential::SecretValues;
+use hoist_base::git::Commit;
 use hoist_compose::model::Encrypted;
-use hoist_compose::{LoadRequest, Loaded, Project, Stages};
+use hoist_compose::{LoadRequest, Loaded, Project, Stages, unset};
 use hoist_deploy::commands::selection::Selection;
 use hoist_deploy::event::Dialogue;
 use hoist_deploy::state::contents::is_withheld;
@@ -93,12 +94,31 @@ pub fn load_to_deploy_with(
     settings: &Settings,
     output: &Output,
 ) -> Result<Arc<Project>, CliError> {
-    checked(services, Needs::Everything, settings, output)
+    let loaded = load_all(services, Stages::default(), Needs::Everything, settings, output)?;
+    checked(loaded, Needs::Everything, settings, output).map(Arc::new)
+}
+
+/// Like [`load_to_deploy_with`], for a command that gives replicas the definitions of the files. The project has
+/// its commit.
+///
+/// # Errors
+///
+/// As for [`load_to_deploy`]; on a pool also unset variables, except for a viewer, who is not meant to have them.
+pub fn load_to_release(services: &[String], settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
+    let mut loaded = load_silently(services, Stages::default(), Needs::Everything, settings, output)?;
+    if !loaded.project.hosts.is_empty() && !settings.is_viewer {
+        loaded.refused.extend(unset::as_errors(&mut loaded.warnings));
+    }
+    diagnostics::report(output, &loaded.warnings);
+    let mut project = checked(loaded, Needs::Everything, settings, output)?;
+    project.commit = Commit::of(&project.directory);
+    Ok(Arc::new(project))
 }
 
 /// Like [`load_to_deploy_with`], without the secrets that only replicas get.
 pub fn load_to_build(services: &[String], settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
-    checked(services, Needs::Builds, settings, output)
+    let loaded = load_all(services, Stages::default(), Needs::Builds, settings, output)?;
+    checked(loaded, Needs::Builds, settings, output).map(Arc::new)
 }
 
 /// Like [`load_or_recall`]. One engine does not store secrets, so those of the present file are fetched.
@@ -111,8 +131,7 @@ pub fn load_to_roll_back(settings: &Settings, output: &Output) -> Result<Arc<Pro
     }
 }
 
-fn checked(services: &[String], needs: Needs, settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
-    let mut loaded = load_all(services, Stages::default(), needs, settings, output)?;
+fn checked(mut loaded: Loaded, needs: Needs, settings: &Settings, output: &Output) -> Result<Project, CliError> {
     check_no_environment(&loaded.project, settings, output)?;
     if !loaded.refused.is_empty() {
         return Err(CliError::Compose(loaded.refused));
@@ -126,7 +145,7 @@ fn checked(services: &[String], needs: Needs, settings: &Settings, output: &Outp
     if let Some(name) = data.filter(|_| needs == Needs::Everything) {
         loaded.project.data_source = Some(Arc::new(data_source::load(name, &loaded.project, settings, output)?));
     }
-    Ok(Arc::new(loaded.project))
+    Ok(loaded.project)
 }
 
 /// `-p shop-staging` would give that environment the files of production, and a new pool.
@@ -280,6 +299,19 @@ fn load_all(
     settings: &Settings,
     output: &Output,
 ) -> Result<Loaded, CliError> {
+    let loaded = load_silently(services, stages, needs, settings, output)?;
+    diagnostics::report(output, &loaded.warnings);
+    Ok(loaded)
+}
+
+/// Leaves it to the caller to show the warnings of the loader.
+fn load_silently(
+    services: &[String],
+    stages: Stages,
+    needs: Needs,
+    settings: &Settings,
+    output: &Output,
+) -> Result<Loaded, CliError> {
     let stages = Stages {
         unused_left_out: !settings.all_resources,
         unnamed_left_out: false,
@@ -340,7 +372,6 @@ fn load_all(
         let absolute = settings.environment.directory.join(&*file);
         *file = hoist_compose::normal_path(&absolute.display().to_string()).into();
     }
-    diagnostics::report(output, &loaded.warnings);
     Ok(loaded)
 }
 

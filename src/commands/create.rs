@@ -28,7 +28,7 @@ pub struct CreateArguments {
 
 /// Loads the project and creates missing or changed resources.
 pub async fn create(arguments: CreateArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load_to_deploy_with(&arguments.services, settings, output)?;
+    let project = project::load_to_release(&arguments.services, settings, output)?;
     let project = arguments.changes.builder.apply(project);
     let mut options = UpOptions {
         services: arguments.services,

@@ -70,7 +70,7 @@ pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output
     }
     let mut dry = settings.clone();
     dry.dry_run = true;
-    let project = project::load_to_deploy_with(&arguments.services, &dry, output)?;
+    let project = project::load_to_release(&arguments.services, &dry, output)?;
     let images = ImageOptions {
         build: arguments.build,
         ..ImageOptions::default()

@@ -27,6 +27,9 @@ pub struct PromoteArguments {
     /// Environment to deploy [default: that of `--env`, or the project itself]
     #[arg(value_name = "TO")]
     to: Option<String>,
+    /// Deploy the images although TO runs a later commit
+    #[arg(long)]
+    older_commit: bool,
     #[command(flatten)]
     waiting: WaitFlags,
 }
@@ -48,15 +51,16 @@ pub async fn promote(arguments: PromoteArguments, settings: &Settings, output: &
     let output = &output.clone().naming(to.env.as_deref());
     let work = async {
         let source = project::load_with(&[], &from, output)?;
-        let (project, reader) = (project::load_to_deploy(&to, output)?, to.read_only_operator(output));
-        let promotion = Promote::prepare(&source, &project, &reader).await?;
+        let (project, reader) = (
+            project::load_to_release(&[], &to, output)?,
+            to.read_only_operator(output),
+        );
+        let promotion = Promote::prepare(&source, &project, &reader, arguments.older_commit).await?;
         output.prose(
             Stream::Stdout,
             &plan::render(&promotion.dry_run(&project, &reader).await?),
         );
-        if to.strict {
-            promotion.check_builds()?;
-        }
+        promotion.check_builds(to.strict)?;
         if to.dry_run {
             return Ok(());
         }

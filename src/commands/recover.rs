@@ -25,7 +25,7 @@ pub struct RecoverArguments {
 
 /// Loads the project and restores the cluster of its pool, or shows the steps.
 pub async fn recover(arguments: RecoverArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load_to_deploy(settings, output)?;
+    let project = project::load_to_release(&[], settings, output)?;
     let from = arguments.host.as_deref();
     let pool = project.pool.name.clone();
     let recovered = if settings.yes && !settings.dry_run {

@@ -30,6 +30,9 @@ pub struct RollbackArguments {
     /// Restore the services of this revision and remove services added later; hosts do not change
     #[arg(long, value_name = "REVISION", conflicts_with = "services")]
     to: Option<u64>,
+    /// Also restore the secrets of that revision, and its variables that hold one [default on a pool: keep them]
+    #[arg(long, requires = "to")]
+    former_secrets: bool,
     #[command(flatten)]
     waiting: WaitFlags,
 }
@@ -38,13 +41,17 @@ pub struct RollbackArguments {
 pub async fn rollback(arguments: RollbackArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let waiting = &arguments.waiting;
     if let Some(number) = arguments.to {
+        let destination = history::Destination {
+            former_secrets: arguments.former_secrets,
+            ..number.into()
+        };
         let project = project::load_to_roll_back(settings, output)?;
         if settings.dry_run {
-            let plan = history::planned(&project, &settings.read_only_operator(output), number).await?;
+            let plan = history::planned(&project, &settings.read_only_operator(output), destination).await?;
             output.data(&shown::render(&plan));
             return Ok(());
         }
-        let command = async |operator: &_| history::roll_back_to(project, operator, number).await;
+        let command = async |operator: &_| history::roll_back_to(project, operator, destination).await;
         return Ok(waiting.with_progress(settings, output, command).await?);
     }
     in_service::decide(Decision::RollBack, &arguments.services, waiting, settings, output).await

@@ -67,7 +67,7 @@ pub struct RunArguments {
 /// Creates the container, starts it and follows it.
 pub async fn run(arguments: RunArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     let (service, command) = arguments.words.split_at(1);
-    let mut project = project::load_to_deploy_with(service, settings, output)?;
+    let mut project = project::load_to_release(service, settings, output)?;
     let is_job = project.services.get(&service[0]).is_some_and(|own| own.job.is_some());
     let mut settings = settings.clone();
     if arguments.quiet {

@@ -95,7 +95,7 @@ pub async fn up(arguments: UpArguments, settings: &Settings, output: &Output) ->
     if let Some(decision) = arguments.decision() {
         return in_service::decide(decision, &arguments.services, &arguments.waiting, settings, output).await;
     }
-    let loaded = project::load_to_deploy_with(&arguments.services, settings, output);
+    let loaded = project::load_to_release(&arguments.services, settings, output);
     let has_pool = loaded.as_ref().is_ok_and(|project| !project.hosts.is_empty());
     let waits =
         has_pool || arguments.wait || settings.wait && !arguments.attach.aborts() || arguments.in_service().is_some();

@@ -67,7 +67,7 @@ pub struct UpgradeArguments {
 /// Loads the project and replaces one service with another.
 pub async fn upgrade(arguments: UpgradeArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
     arguments.format.only_with_dry_run(arguments.dry_run)?;
-    let project = project::load_to_deploy(settings, output)?;
+    let project = project::load_to_release(&[], settings, output)?;
     let upgrade = UpgradeRequest {
         old: arguments.old,
         new: arguments.new,

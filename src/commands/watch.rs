@@ -45,7 +45,7 @@ pub(crate) fn open(project: &Arc<Project>, options: &UpOptions) -> Result<Projec
 
 /// Loads the project, starts it and applies changes until Ctrl-C.
 pub async fn watch(arguments: WatchArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
-    let project = project::load_to_deploy_with(&arguments.services, settings, output)?;
+    let project = project::load_to_release(&arguments.services, settings, output)?;
     let options = UpOptions {
         services: arguments.services,
         images: ImageOptions {

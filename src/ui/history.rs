@@ -11,8 +11,10 @@ use hoist_plan::operations::revision::{DiffSection, FailedChange, Obsolete, Revi
 /// Renders `hoist history`, newest first. Failed changes have no number, because a rollback cannot
 /// restore them.
 pub fn table(history: &History) -> String {
-    let mut table =
-        Table::new(["REVISION", "WHEN", "WHO", "COMMAND", "CHANGED", "5XX", "RESULT"]).dropping(&["CHANGED"]);
+    let mut table = Table::new([
+        "REVISION", "WHEN", "WHO", "COMMAND", "COMMIT", "CHANGED", "5XX", "RESULT",
+    ])
+    .dropping(&["CHANGED"]);
     for entry in entries(history) {
         match entry {
             HistoryEntry::Applied(revision) => table.row([
@@ -20,6 +22,10 @@ pub fn table(history: &History) -> String {
                 revision.at.clone(),
                 format!("{}@{}", revision.user, revision.machine),
                 revision.command.clone(),
+                revision.commit.as_ref().map_or_else(String::new, |commit| {
+                    let subject = text::cut(&text::one_line(&commit.subject), LONGEST_SUBJECT);
+                    format!("{} {subject}", commit.short())
+                }),
                 revision.changed.join(", "),
                 history
                     .traffic
@@ -34,6 +40,7 @@ pub fn table(history: &History) -> String {
                 change.command.clone(),
                 String::new(),
                 String::new(),
+                String::new(),
                 format!(
                     "{}: {}",
                     change.result.as_str(),
@@ -42,7 +49,11 @@ pub fn table(history: &History) -> String {
             ]),
         }
     }
-    table.optional("5XX", !history.traffic.is_empty()).render()
+    let has_commits = history.revisions.iter().any(|revision| revision.commit.is_some());
+    table
+        .optional("5XX", !history.traffic.is_empty())
+        .optional("COMMIT", has_commits)
+        .render()
 }
 
 /// Renders `hoist history --format json`: an array of objects, newest first.
@@ -55,6 +66,7 @@ pub fn json(history: &History) -> String {
             "machine": revision.machine,
             "command": revision.command,
             "result": APPLIED,
+            "commit": revision.commit,
             "directory": revision.directory,
             "files": revision.files,
             "changed": revision.changed,
@@ -96,6 +108,7 @@ pub fn pruned(obsolete: &Obsolete, dry_run: bool) -> String {
 const APPLIED: &str = "applied";
 /// Maximum length of a reason in the table. The JSON output has the full reason.
 const LONGEST_REASON: usize = 100;
+const LONGEST_SUBJECT: usize = 30;
 
 enum HistoryEntry<'a> {
     Applied(&'a Revision),
@@ -173,6 +186,7 @@ mod tests {
 
     fn revision(number: u64, command: &str, changed: &[&str]) -> Revision {
         Revision {
+            commit: None,
             number,
             at: format!("2026-05-04T10:11:{number:02}Z"),
             user: "ann".to_owned(),
@@ -198,6 +212,7 @@ mod tests {
     #[test]
     fn history_lists_newest_revision_first() {
         let failed = FailedChange {
+            goes_back: None,
             at: "2026-05-04T10:11:02Z".to_owned(),
             user: "bob".to_owned(),
             machine: "desk".to_owned(),

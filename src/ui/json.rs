@@ -32,6 +32,7 @@ pub fn object(event: &Event, time: &str) -> Value {
             let place = place.as_ref().map(Place::to_string);
             ("note", None, json!({"message": message, "place": place}))
         }
+        Event::HookOutput { service, hook, line } => ("hook", Some(service), json!({"hook": hook, "line": line})),
         Event::Differences { subject, differences } => {
             let differences: Vec<Value> = differences.iter().map(super::plan::differences::json).collect();
             ("change", Some(subject), json!({"differences": differences}))

@@ -17,6 +17,8 @@ const NARROWEST_PREFIX: usize = 16;
 pub struct Plain {
     printed: HashMap<(&'static str, String, Option<String>), PrintedState>,
     prefix: usize,
+    /// The steps of the builds that have neither failed nor become slow, by image.
+    held_back: HashMap<String, Vec<StatusLine>>,
 }
 
 #[derive(Debug)]
@@ -31,14 +33,30 @@ impl Plain {
     /// Returns the text for an event; `None` if nothing changed. `now` is the time since the start
     /// of the command.
     pub fn text(&mut self, event: &Event, now: Duration) -> Option<String> {
-        if let Event::Image {
-            image,
-            progress: ImageProgress::Built,
-        } = event
-        {
-            self.printed.remove(&("image", image.clone(), None));
-            // Scripts for Docker Compose search for the end of this line.
-            return Some(format!(" Image {image}  {}", style::paint(Tone::Good.style(), "Built")));
+        if let Event::Image { image, progress } = event {
+            let is_printed = self.printed.contains_key(&("image", image.clone(), None));
+            match (progress, self.held_back.get_mut(image)) {
+                (ImageProgress::Built, _) => {
+                    self.held_back.remove(image);
+                    self.printed.remove(&("image", image.clone(), None));
+                    // Scripts for Docker Compose search for the end of this line.
+                    return Some(format!(" Image {image}  {}", style::paint(Tone::Good.style(), "Built")));
+                }
+                (ImageProgress::Building { line }, None) if line.is_empty() && !is_printed => {
+                    self.held_back.insert(image.clone(), Vec::new());
+                }
+                (ImageProgress::Building { line }, Some(steps)) if !line.is_empty() => {
+                    steps.extend(words::line(event));
+                    return None;
+                }
+                (ImageProgress::Building { .. } | ImageProgress::Failed { .. }, Some(_)) => {
+                    let mut steps = self.held_back.remove(image).unwrap_or_default();
+                    steps.extend(words::line(event).filter(|line| line.tone == Tone::Failed));
+                    let lines: Vec<String> = steps.iter().filter_map(|step| self.change(step, now)).collect();
+                    return (!lines.is_empty()).then(|| lines.join("\n"));
+                }
+                _ => {}
+            }
         }
         match words::line(event) {
             Some(line) => self.change(&line, now),

@@ -26,7 +26,7 @@ pub fn render(plan: &Plan) -> String {
     for note in &plan.notes {
         let differences = note.differences.iter().map(|difference| format!("  {difference}\n"));
         let at = match (&note.place, &note.path) {
-            (Some(place), _) => format!("{place}: "),
+            (Some(place), _) => format!("{}: ", super::words::relative(place)),
             (None, Some(path)) => format!("`{path}`: "),
             (None, None) => String::new(),
         };

@@ -133,8 +133,13 @@ fn certificates(summary: &Summary) -> String {
 fn changes(summary: &Summary) -> String {
     let change = summary.change.as_ref().map(|holder| format!("in progress: {holder}"));
     let revision = summary.revision.as_ref().map(|last| {
+        let commit = last
+            .commit
+            .as_ref()
+            .map(|commit| format!(", {commit}"))
+            .unwrap_or_default();
         format!(
-            "revision {}: `hoist {}` by {}@{}, {}",
+            "revision {}: `hoist {}` by {}@{}, {}{commit}",
             last.number, last.command, last.user, last.machine, last.at
         )
     });
@@ -180,7 +185,10 @@ pub fn json(summary: &Summary) -> String {
         .as_ref()
         .map(|one| json!({"command": one.command, "user": one.user, "machine": one.machine, "at": one.since}));
     let revision = summary.revision.as_ref().map(|one| {
-        json!({"number": one.number, "command": one.command, "user": one.user, "machine": one.machine, "at": one.at})
+        json!({
+            "number": one.number, "command": one.command, "user": one.user, "machine": one.machine, "at": one.at,
+            "commit": one.commit,
+        })
     });
     let object = json!({
         "project": summary.project,

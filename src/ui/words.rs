@@ -140,6 +140,7 @@ pub fn line(event: &Event) -> Option<StatusLine> {
         Event::Warning { .. }
         | Event::Note { .. }
         | Event::Differences { .. }
+        | Event::HookOutput { .. }
         | Event::Rolling { .. }
         | Event::Published { .. }
         | Event::Preview(_)
@@ -153,6 +154,10 @@ pub fn remark(event: &Event) -> Option<String> {
         Event::Warning { message, hint } => Some(warning(message, hint.as_deref())),
         Event::Note { message, place } => Some(note(message, place.as_ref())),
         Event::Differences { subject, differences } => Some(changes(subject, differences)),
+        Event::HookOutput { service, hook, line } => {
+            let prefix = style::paint(style::DIM, &format!("{service} {hook} |"));
+            Some(format!(" {prefix} {}", text::one_line(line)))
+        }
         Event::Rolling { old, new, scales } => Some(rolling(old, new, *scales)),
         Event::Published { service, addresses } => Some(published(service, addresses)),
         Event::Preview(own) => {
@@ -188,8 +193,15 @@ pub fn warning(message: &str, hint: Option<&str>) -> String {
 
 /// Formats a note with its location: `note: compose.yaml:4:5: message`.
 pub fn note(message: &str, place: Option<&Place>) -> String {
-    let at = place.map(|place| format!("{place}: ")).unwrap_or_default();
+    let at = place.map(|place| format!("{}: ", relative(place))).unwrap_or_default();
     format!("{} {at}{message}", style::paint(style::BOLD, "note:"))
+}
+
+/// Returns a place with the path of its file as seen from the working directory, if it is below that.
+pub fn relative(place: &Place) -> String {
+    let here = std::env::current_dir().unwrap_or_default();
+    let (file, (line, column)) = (std::path::Path::new(&place.source.name), place.line_column());
+    format!("{}:{line}:{column}", file.strip_prefix(here).unwrap_or(file).display())
 }
 
 /// Formats the changes of an object: ``change: service `web`: environment.MODE: a → b``.

@@ -16,7 +16,7 @@ const _: () = {
     { use hoist::deploy::commands::debug::{create}; }
     { use hoist::deploy::commands::down::{DownOptions, RemovedImages, down, plan}; }
     { use hoist::deploy::commands::events::{read}; }
-    { use hoist::deploy::commands::history::{History, RevisionComparison, compare, history, intent_of, planned, prune,
+    { use hoist::deploy::commands::history::{History, RevisionComparison, compare, history, planned, prune,
         roll_back_to}; }
     { use hoist::deploy::commands::host_images::{HostImage, Pruned, list, prune, push, remove}; }
     { use hoist::deploy::commands::in_service::{decide, planned}; }

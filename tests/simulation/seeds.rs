@@ -38,6 +38,7 @@ mod ui;
 mod verdicts;
 mod watched_files;
 mod whole_change;
+mod whole_releases;
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

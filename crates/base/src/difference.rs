@@ -24,12 +24,23 @@ pub struct Difference {
 pub enum Values {
     /// `None`: not set.
     Changed { old: Option<String>, new: Option<String> },
-    /// An entry of a list, such as a port or a mount, is new.
+    /// An entry of a list, such as a port or a mount, is new. Or a value that may be secret is.
     Added,
-    /// An entry of a list is no longer wanted.
+    /// Such an entry or value is no longer wanted.
     Removed,
     /// The values may be secret.
     Hidden,
+}
+
+impl Values {
+    /// Returns the kind of a change without its values.
+    pub fn hidden(was_set: bool, is_set: bool) -> Values {
+        match (was_set, is_set) {
+            (false, true) => Values::Added,
+            (true, false) => Values::Removed,
+            _ => Values::Hidden,
+        }
+    }
 }
 
 /// The action that an object needs for an attribute to get its new value. Ordered by the extent of
@@ -88,7 +99,7 @@ impl Difference {
         (old != new).then(|| Difference {
             path: crate::visible::line(path),
             values: match confidential::is_confidential(path, &[old.into(), new.into()]) {
-                true => Values::Hidden,
+                true => Values::hidden(!old.is_empty(), !new.is_empty()),
                 false => Values::Changed {
                     old: shown(old),
                     new: shown(new),

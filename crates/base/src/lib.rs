@@ -5,6 +5,7 @@ pub mod age;
 #[doc(hidden)]
 pub mod commit;
 pub mod difference;
+pub mod git;
 pub mod machine;
 pub mod private_file;
 pub mod size;

@@ -259,9 +259,12 @@ impl DotenvParser<'_> {
         });
         for name in unset {
             if self.warnings.len() < WARNINGS && !self.warnings.contains_key(&name) {
-                let message = format!("the variable `{name}` is not set: defaulting to a blank string");
+                let message = crate::unset::message(&name);
+                let instead = "set it, write `${NAME:-}` if it may be empty, or put the value in single quotes if \
+                               the `$` belongs to it";
                 let found = Diagnostic {
                     severity: Severity::Warning,
+                    instead_of_blank: Some(instead.to_owned()),
                     ..self.error(message, start, length)
                 };
                 let hint = "if the `$` belongs to the value, put the value in single quotes";

@@ -11,6 +11,8 @@ pub struct Findings {
     pub warnings: Vec<Diagnostic>,
     /// Features that Hoist cannot run: errors for commands that deploy, warnings for all others.
     pub refused: Vec<Diagnostic>,
+    /// Each expression of the Compose files that has become blank.
+    pub unset: Vec<super::unset::UnsetUse>,
     /// The bytes that the stages have produced so far: see [`crate::limits`].
     pub expanded: usize,
     /// A limit is exceeded and reported, so the stages must not continue.

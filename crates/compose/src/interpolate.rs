@@ -13,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::findings::Findings;
 use super::source::{Diagnostic, Place};
 use super::tree::{Node, Value};
+use super::unset::UnsetUse;
 
 /// The maximum nesting depth of expressions.
 pub(crate) const DEPTH: usize = 200;
@@ -41,6 +42,11 @@ impl<'a> Interpolator<'a> {
 
 /// Interpolates every string value of a tree. Keys stay unchanged.
 pub(crate) fn tree(node: &mut Node, variables: &mut Interpolator<'_>, findings: &mut Findings) {
+    below(&[], node, variables, findings);
+}
+
+/// `keys`: the first two of the path to the node.
+fn below(keys: &[&str], node: &mut Node, variables: &mut Interpolator<'_>, findings: &mut Findings) {
     match &mut node.value {
         Value::Text(text) if text.contains('$') => {
             let mut unset = Vec::new();
@@ -49,8 +55,13 @@ pub(crate) fn tree(node: &mut Node, variables: &mut Interpolator<'_>, findings: 
                 unset.push(name.to_owned());
             });
             for name in unset {
+                findings.unset.push(UnsetUse {
+                    name: name.clone(),
+                    section: keys.first().copied().unwrap_or_default().to_owned(),
+                    entry: keys.get(1).map(|key| (*key).to_owned()),
+                });
                 if variables.missed.insert(name.clone()) {
-                    let message = format!("the variable `{name}` is not set: defaulting to a blank string");
+                    let message = crate::unset::message(&name);
                     let place = inside(&node.place, &name);
                     let hint = format!("set it, or give a default: `${{{name}:-default}}`");
                     findings.push(Diagnostic::warning(message, Some(place)).hint(hint));
@@ -74,10 +85,16 @@ pub(crate) fn tree(node: &mut Node, variables: &mut Interpolator<'_>, findings: 
                 }
             };
         }
-        Value::List(list) => list.iter_mut().for_each(|item| tree(item, variables, findings)),
-        Value::Map(mapping) => mapping
-            .values_mut()
-            .for_each(|entry| tree(&mut entry.value, variables, findings)),
+        Value::List(list) => list.iter_mut().for_each(|item| below(keys, item, variables, findings)),
+        Value::Map(mapping) => {
+            for (key, entry) in mapping.iter_mut() {
+                match *keys {
+                    [] => below(&[key], &mut entry.value, variables, findings),
+                    [section] => below(&[section, key], &mut entry.value, variables, findings),
+                    _ => below(keys, &mut entry.value, variables, findings),
+                }
+            }
+        }
         _ => {}
     }
 }

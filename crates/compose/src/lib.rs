@@ -48,6 +48,7 @@ pub mod tree;
 mod typed;
 mod unique;
 pub mod units;
+pub mod unset;
 mod validate;
 mod values;
 pub mod variables;

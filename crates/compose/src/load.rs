@@ -15,7 +15,7 @@ use super::typed::ProjectContext;
 use super::typed::read::entries;
 use super::{
     checks, defaults, environment, interpolate, limits, names, output, parse, paths, profiles, reserved_labels,
-    selection, typed, values,
+    selection, typed, unset, values,
 };
 
 pub use super::request::{FileReader, LoadRequest, Stages};
@@ -104,6 +104,9 @@ pub fn load_in(request: &LoadRequest<'_>, overlay: Option<&Overlay>) -> Result<L
         } else {
             findings.push(found);
         }
+    }
+    if let Some(loaded) = &loaded {
+        unset::mark(&mut findings.warnings, &findings.unset, &loaded.project);
     }
     finish(request, &secret_values, &mut findings);
     match loaded {

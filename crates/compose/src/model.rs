@@ -100,6 +100,8 @@ pub struct Project {
     /// The environment of [`PreviewSettings::data`]. The caller of the loader adds it.
     #[doc(hidden)]
     pub data_source: Option<std::sync::Arc<Project>>,
+    /// The commit that the files and the sources come from. The caller of the loader adds it.
+    pub commit: Option<hoist_base::git::Commit>,
     /// The values from files of SOPS.
     pub encrypted: Encrypted,
     /// The value of `DOCKER_DEFAULT_PLATFORM`.

@@ -162,6 +162,8 @@ pub struct Diagnostic {
     pub hint: Option<String>,
     /// The references that led to the file (extended from, included from), nearest first.
     pub trail: Vec<(String, Place)>,
+    /// For a warning about an unset variable that the project uses: what to do instead of deploying a blank value.
+    pub instead_of_blank: Option<String>,
 }
 
 impl Diagnostic {
@@ -175,6 +177,7 @@ impl Diagnostic {
             label: None,
             hint: None,
             trail: Vec::new(),
+            instead_of_blank: None,
         }
     }
 

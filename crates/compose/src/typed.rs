@@ -108,6 +108,7 @@ pub fn project(
         places: Places::of(Arc::clone(&tree)),
         environment,
         data_source: None,
+        commit: None,
         encrypted: Default::default(),
         default_platform: (frame.variables.get("DOCKER_DEFAULT_PLATFORM").cloned()).filter(|own| !own.is_empty()),
         name: frame.name,

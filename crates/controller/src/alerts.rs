@@ -84,21 +84,23 @@ impl<'a> Detector<'a> {
             }
             let done = alerts.deliveries.values().map(|one| one.done).min();
             alerts.queue.retain(|message| Some(message.number) > done);
-            announce(alerts, &findings, now);
+            announce(alerts, &findings, self.view.reports.are_incomplete, now);
             records.iter().for_each(|record| announce_deployment(alerts, record));
         };
         self.engine.change_alerts(change).await.map(drop)
     }
 }
 
-/// Adds one message for all problems of a kind that begin, and one for those that end.
-fn announce(alerts: &mut Alerts, findings: &[Finding], now: i64) {
+/// Adds one message for all problems of a kind that begin, and one for those that end. `lacks_services`: one without a
+/// finding may still exist.
+fn announce(alerts: &mut Alerts, findings: &[Finding], lacks_services: bool, now: i64) {
     for event in problems::EVENTS {
         let mut open = alerts.open.remove(event).unwrap_or_default();
         let mut own = Vec::from_iter(findings.iter().filter(|one| one.event == event).cloned());
+        let is_complete = !(lacks_services && event == "service");
         let gone = open
             .iter()
-            .filter(|subject| own.iter().all(|one| one.subject != **subject));
+            .filter(|subject| is_complete && own.iter().all(|one| one.subject != **subject));
         own.extend(Vec::from_iter(gone.map(|subject| {
             Finding::new(event, subject, Health::Good, format!("`{subject}` was removed"))
         })));
@@ -161,7 +163,12 @@ fn announce_deployment(alerts: &mut Alerts, record: &AuditRecord) {
             state: result.clone(),
             subjects: vec![project.clone()],
             text: hoist_base::visible::line(&format!(
-                "`hoist {command:.300}` of project `{project}` by {identity}: {result}{}",
+                "`hoist {command:.300}` of project `{project}` by {identity}{}: {result}{}",
+                record
+                    .commit
+                    .as_ref()
+                    .map(|commit| format!(" at {commit:.300}"))
+                    .unwrap_or_default(),
                 String::from_iter(record.reason.iter().map(|own| format!(": {own:.800}")))
             )),
             ..Message::default()

@@ -19,6 +19,7 @@ mod metrics;
 pub mod outside;
 mod previews;
 mod renewals;
+pub mod reporters;
 mod routers;
 mod schedule;
 mod self_check;
@@ -88,6 +89,9 @@ async fn run() -> Result<(), Failure> {
         && command == dump::COMMAND
     {
         return dump::write(&engine("the host")?, project, service, &std::env::var(variable)?).await;
+    }
+    if std::env::args().nth(1).as_deref() == Some(reporters::report::COMMAND) {
+        return reporters::report::run(&engine("the host")?).await;
     }
     let wanted = std::env::var(acme::WANTED).map_err(|_| "`hoist up` starts this program in a pool that needs it")?;
     let wanted: Vec<acme::Wanted> = serde_json::from_str(&wanted)?;

@@ -6,7 +6,7 @@ use futures_util::future::join_all;
 
 use crate::alerts::{Detector, delivery};
 use crate::outside::Outside;
-use crate::{CALL_LIMIT, INTERVAL, jobs, metrics, previews, traffic};
+use crate::{CALL_LIMIT, INTERVAL, jobs, metrics, previews, reporters, traffic};
 use hoist_engine::Engine;
 use hoist_engine::acme::Wanted;
 use hoist_engine::alerts::Receivers;
@@ -58,6 +58,17 @@ pub async fn run(engine: &Engine, receivers: &[Receivers], wanted: &[Wanted], ou
             tokio::time::sleep(previews::INTERVAL).await;
         }
     };
+    let reporting = async {
+        loop {
+            if let Err(error) = reporters::settle(engine, !webhooks.is_empty()).await {
+                tracing::warn!("{}", cause_chain(&error));
+            }
+            if webhooks.is_empty() {
+                break;
+            }
+            tokio::time::sleep(reporters::INTERVAL).await;
+        }
+    };
     let deliveries = webhooks
         .iter()
         .map(|one| delivery::run(engine, &receivers[0].pool, one, outside));
@@ -68,6 +79,7 @@ pub async fn run(engine: &Engine, receivers: &[Receivers], wanted: &[Wanted], ou
     tokio::join!(
         rounds,
         expiries,
+        reporting,
         join_all(deliveries),
         join_all(heartbeats),
         Box::pin(traffic::run(engine, recorded, outside)),

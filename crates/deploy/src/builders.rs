@@ -6,6 +6,7 @@
 pub(crate) mod deployed;
 pub(crate) mod foreign;
 pub(crate) mod inputs;
+pub(crate) mod sources;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,6 +40,8 @@ pub(super) struct PlatformBuilds {
     pub parts: Vec<PlatformBuild>,
     /// The id of the only build, or the name of all together. `None` while one is missing.
     pub exact: Option<ImageName>,
+    /// It is no build, but the image that the pool runs from the same sources.
+    pub is_deployed: bool,
 }
 
 /// The build of an image for one platform.
@@ -275,7 +278,15 @@ impl Search<'_> {
             Some([id]) => Some(ImageName::parse(id)),
             Some(ids) => Some(own_names::of_builds(&project.name, &image, ids)),
         };
-        Ok((image, PlatformBuilds { parts, exact }))
+        let is_deployed = false;
+        Ok((
+            image,
+            PlatformBuilds {
+                parts,
+                exact,
+                is_deployed,
+            },
+        ))
     }
 
     /// Returns the engine that builds for a platform, and its image.

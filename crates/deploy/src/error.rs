@@ -156,6 +156,9 @@ pub enum DeployError {
     /// With `--strict`: the changes are complete, but engines dropped or altered attributes.
     #[error("{}", attributes.join("; "))]
     NotApplied { attributes: Vec<String> },
+    /// The services run, but names with `tls: auto` have no certificate that clients accept.
+    #[error("no valid certificate for {}", names.join(", "))]
+    NoCertificate { names: Vec<String> },
     /// An engine does not answer, or a call outside any step failed.
     #[error(transparent)]
     Engine(#[from] EngineError),

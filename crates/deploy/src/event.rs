@@ -42,6 +42,12 @@ pub enum Event {
         subject: String,
         differences: Vec<Difference>,
     },
+    /// A line that a hook has printed, without the project's secrets. `hook` is such as `pre_start[0]`.
+    HookOutput {
+        service: String,
+        hook: String,
+        line: String,
+    },
     /// The numbers of replicas that a rolling upgrade has reached.
     Rolling { old: String, new: String, scales: Scales },
     /// Published addresses of a service that answer. Reported at the end of `up`.
@@ -84,7 +90,8 @@ pub enum HostProgress {
 pub enum ImageProgress {
     /// `down --rmi` has removed the image.
     Removed,
-    /// One line of the builder's output.
+    /// One line of the builder's output, of which plain progress prints only the steps of a build that fails or is
+    /// slow. An empty one marks the start, and then the moment from which the build is slow.
     Building {
         line: String,
     },
@@ -255,7 +262,7 @@ pub struct Timing {
 #[derive(Clone)]
 pub struct Events {
     reader: EventHandler<Event>,
-    /// Output of hooks is no progress: it may be secret, so only an attached `up` shows it.
+    /// Gets the unchanged output of hooks, which an attached `up` shows among that of the containers.
     hook_reader: Option<EventHandler<HookLine>>,
     timing_reader: Option<EventHandler<Timing>>,
     dialogue: Option<Arc<dyn Dialogue>>,

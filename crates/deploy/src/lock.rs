@@ -10,6 +10,7 @@ mod cluster;
 mod file;
 pub(crate) mod held;
 mod pool_lock;
+mod queue;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -26,6 +27,7 @@ pub use pool_lock::while_holding_pool;
 use self::cluster::ClusterLock;
 use self::file::FileLock;
 use self::held::Held;
+use self::queue::Queue;
 use crate::error::DeployError;
 use crate::operator::Operator;
 use crate::polling::interruptible;
@@ -36,6 +38,7 @@ use hoist_bootstrap::Tunnel;
 use hoist_compose::Project;
 use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::{Engines, labels};
+use hoist_plan::operations::revision::going_back::Return;
 use hoist_plan::operations::revision::{FailedChange, FailedResult};
 
 /// Interval at which the holder checks its lock and others check whether it is free.
@@ -68,7 +71,7 @@ pub async fn while_holding<T>(
     let work = Box::pin(work(&lock, &stopped_with_the_lock));
     let outcome = audit::recorded_if_changing(project, operator, command, work).await;
     if let Err(error) = &outcome {
-        lock.keep_failure(error).await;
+        lock.keep_failure(error, None).await;
     }
     lock.release_if_held().await;
     lock.explain_interruption(outcome)
@@ -135,6 +138,8 @@ pub(crate) enum Attempt {
         from: Option<Holder>,
     },
     HeldBy(Holder),
+    /// This command has waited for it longer.
+    Behind(Holder),
     /// The lease seems to have expired. Later attempts show whether its holder still renews it.
     Overdue(Holder),
 }
@@ -158,6 +163,8 @@ pub struct Lock {
     held: tokio::sync::Mutex<Option<HeldLock>>,
     /// Set if the hosts of the cluster are being removed, and the lock with them.
     goes_with_cluster: AtomicBool,
+    /// Set once the command's failure has its record.
+    has_kept_failure: AtomicBool,
 }
 
 struct HeldLock {
@@ -184,6 +191,7 @@ impl Lock {
             loss: Arc::default(),
             held: tokio::sync::Mutex::default(),
             goes_with_cluster: AtomicBool::new(false),
+            has_kept_failure: AtomicBool::new(false),
         }
     }
 
@@ -276,13 +284,45 @@ impl Lock {
                 self.holder.clone(),
             ))),
         };
+        let mut queue = match &engines.manager {
+            Some(manager) if self.operator.wait_for_lock => Some(Queue::new(manager, &self.project, &self.holder)),
+            _ => None,
+        };
+        let acquisition = self.acquire(&store, engines, queue.as_mut()).await;
+        if let Some(queue) = queue {
+            queue.leave().await;
+        }
+        let acquisition = acquisition?;
+        let watch = tokio::spawn(watch(store.clone(), self.stop.clone(), Arc::clone(&self.loss)).in_current_span());
+        *held = Some(HeldLock {
+            store,
+            engines: engines.clone(),
+            watch,
+            _tunnels: tunnels.to_vec(),
+        });
+        audit::begin(&self.operator).await;
+        Ok(acquisition)
+    }
+
+    /// Tries to take the lock until that succeeds, if the operator waits.
+    async fn acquire(
+        &self,
+        store: &LockStore,
+        engines: &Engines,
+        mut queue: Option<&mut Queue<'_>>,
+    ) -> Result<Acquisition, DeployError> {
         let mut last_note: Option<String> = None;
         loop {
             // The holder may be a newer version that changes the format while this command waits.
             format::check(&self.operator.state, engines).await?;
-            let attempt = match &store {
-                LockStore::Cluster(lock) => lock.try_to_take().await?,
-                LockStore::File(lock) => lock.try_to_take()?,
+            let earlier = match &mut queue {
+                Some(queue) => queue.earlier_command().await?,
+                None => None,
+            };
+            let attempt = match (earlier, store) {
+                (Some(earlier), _) => Attempt::Behind(earlier),
+                (None, LockStore::Cluster(lock)) => lock.try_to_take().await?,
+                (None, LockStore::File(lock)) => lock.try_to_take()?,
             };
             let subject = locked_subject(&self.project);
             let note = match attempt {
@@ -292,10 +332,10 @@ impl Lock {
                         let note = format!("took over the lock of {from}: that command no longer runs");
                         self.operator.events.note(note);
                         let reason = "its process ended before the change was complete".to_owned();
-                        self.keep(engines, &from, from.since.clone(), FailedResult::Interrupted, reason)
+                        self.keep(engines, failure_of(&from, FailedResult::Interrupted, reason))
                             .await;
                     }
-                    break;
+                    return Ok(last_note.map_or(Acquisition::AtOnce, |_| Acquisition::AfterWaiting));
                 }
                 Attempt::HeldBy(holder) if !self.operator.wait_for_lock => {
                     return Err(DeployError::Locked {
@@ -304,29 +344,21 @@ impl Lock {
                     });
                 }
                 Attempt::HeldBy(holder) => format!("{subject} is locked by {holder}; waiting for the lock"),
+                Attempt::Behind(earlier) => format!("waiting for the lock of {subject} after {earlier}"),
                 Attempt::Overdue(holder) => format!(
                     "{subject} has an expired lock of {holder}; waiting up to {} s in case that command still runs",
                     cluster::RENEWAL_LIMIT.as_secs()
                 ),
             };
+            if let Some(queue) = &mut queue {
+                queue.join().await?;
+            }
             if last_note.as_ref() != Some(&note) {
                 self.operator.events.note(note.clone());
             }
             last_note = Some(note);
             self.pause().await?;
         }
-        let watch = tokio::spawn(watch(store.clone(), self.stop.clone(), Arc::clone(&self.loss)).in_current_span());
-        *held = Some(HeldLock {
-            store,
-            engines: engines.clone(),
-            watch,
-            _tunnels: tunnels.to_vec(),
-        });
-        audit::begin(&self.operator).await;
-        Ok(match last_note {
-            None => Acquisition::AtOnce,
-            Some(_) => Acquisition::AfterWaiting,
-        })
     }
 
     /// Stops watching the lock, because the hosts of its cluster are about to be removed.
@@ -342,27 +374,25 @@ impl Lock {
         self.held.lock().await.take();
     }
 
-    /// Records a failed command for `hoist history` if it may have changed something.
-    async fn keep_failure(&self, error: &DeployError) {
+    /// Records a failed command for `hoist history`, once, if it may have changed something. `goes_back`: what it is
+    /// about to restore.
+    pub(crate) async fn keep_failure(&self, error: &DeployError, goes_back: Option<Return>) {
         let engines = self.held.lock().await.as_ref().map(|held| held.engines.clone());
-        let (Some(engines), Some((result, reason))) = (engines, revisions::result_of(error)) else {
+        let of_return = goes_back.as_ref().map(|_| (FailedResult::Failed, cause_chain(error)));
+        let (Some(engines), Some((result, reason))) = (engines, revisions::result_of(error).or(of_return)) else {
             return;
         };
-        if !self.goes_with_cluster.load(Ordering::Relaxed) {
-            let now = jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
-            self.keep(&engines, &self.holder, now, result, reason).await;
+        if !self.goes_with_cluster.load(Ordering::Relaxed) && !self.has_kept_failure.swap(true, Ordering::Relaxed) {
+            let change = FailedChange {
+                at: jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
+                goes_back,
+                ..failure_of(&self.holder, result, reason)
+            };
+            self.keep(&engines, change).await;
         }
     }
 
-    async fn keep(&self, engines: &Engines, who: &Holder, at: String, result: FailedResult, reason: String) {
-        let change = FailedChange {
-            at,
-            user: who.user.clone(),
-            machine: who.machine.clone(),
-            command: who.command.clone(),
-            result,
-            reason,
-        };
+    async fn keep(&self, engines: &Engines, change: FailedChange) {
         let revisions = Revisions::of(&self.project, &self.operator, engines);
         // If the cluster does not answer, the command's own error reports it.
         let storing = tokio::time::timeout(KEEP_LIMIT, revisions.add_failed(&change));
@@ -406,6 +436,19 @@ impl Lock {
         let subject = format!("waiting for the lock of {}", locked_subject(&self.project));
         let pause = interruptible(&self.stop, tokio::time::sleep(POLL_INTERVAL));
         pause.await.map_err(|stop| stop.during(&subject))
+    }
+}
+
+/// Returns the record of a command's failure, at the time of its start.
+fn failure_of(who: &Holder, result: FailedResult, reason: String) -> FailedChange {
+    FailedChange {
+        at: who.since.clone(),
+        user: who.user.clone(),
+        machine: who.machine.clone(),
+        command: who.command.clone(),
+        result,
+        reason,
+        goes_back: None,
     }
 }
 

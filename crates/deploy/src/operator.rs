@@ -97,13 +97,22 @@ impl Operator {
     }
 
     /// Returns an operator that reports only the progress of images that the options ask for.
-    pub(super) fn with_image_progress(&self, options: ImageOptions) -> Operator {
+    pub(super) fn with_image_progress(&self, options: ImageOptions, has_pool: bool) -> Operator {
         let all = self.events.clone();
         let events = Events::new(move |event| match &event {
             Event::Image {
                 progress: ImageProgress::Output { .. },
                 ..
             } if options.quiet_build => {}
+            // In a release, the output of builds would bury that of the services.
+            Event::Image {
+                image,
+                progress: ImageProgress::Output { line },
+            } if has_pool => {
+                if !line.is_empty() {
+                    all.image(image, ImageProgress::Building { line: line.clone() });
+                }
+            }
             Event::Image {
                 progress: ImageProgress::Pulling { .. },
                 ..

@@ -10,6 +10,7 @@ mod environments;
 mod executor;
 mod file_access;
 mod former_backups;
+mod going_back;
 pub(crate) mod hosts;
 mod monitored;
 mod not_fetched;
@@ -70,6 +71,14 @@ impl<'a> Run<'a> {
         let prepared = Box::pin(self.prepare_images(survey, pool)).await?;
         loop {
             let (mut observed, volumes) = Box::pin(self.observe(&prepared)).await?;
+            if let Some(unfinished) = Box::pin(self.unfinished_return(&prepared, &observed)).await {
+                if !std::mem::take(&mut self.locks_late) {
+                    Box::pin(self.complete_return(&prepared, &observed, unfinished)).await;
+                } else if self.lock(&prepared.pool).await? == Acquisition::AfterWaiting {
+                    return Ok(None);
+                }
+                continue;
+            }
             let changing = self.may_change(&prepared, &observed).await;
             // A pull changes a host.
             if planning::pulls(&changing) && !self.is_dry_run() && std::mem::take(&mut self.locks_late) {
@@ -92,6 +101,10 @@ impl<'a> Run<'a> {
             Box::pin(self.check(&session, &observed, &mut change.planned)).await?;
             unpulled.map_or(Ok(()), Err)?;
             if !self.is_dry_run() {
+                if observed.target().is_cluster() && self.description.intent.is_some_and(hoist_plan::Intent::goes_back)
+                {
+                    self.so_far.attempt = Some(going_back::Attempt::of(&change.planned, &observed));
+                }
                 let verified = match Box::pin(self.change_services(&session, &observed, &mut change)).await {
                     Ok(after) => Box::pin(self.verify(&session, &change.planned, after)).await,
                     Err(error) => Err(error),
@@ -129,9 +142,7 @@ impl<'a> Run<'a> {
     pub(crate) fn finish(&mut self) -> BoxFuture<'_, Result<Outcome, DeployError>> {
         Box::pin(async move {
             let mut notes = Vec::from_iter(environments::note(&self.file));
-            if self.file.environment.preview.is_some() {
-                audit::mark_as_preview(&self.operator).await;
-            }
+            audit::describe(&self.operator, &self.file).await;
             let is_assumed = self.is_dry_run() && self.file.encrypted.assumed.is_some();
             if let Some(not_compared) = withheld::not_compared(&self.file).filter(|_| is_assumed) {
                 self.file = Arc::new(Box::pin(not_fetched::as_deployed(&self.file, &self.operator)).await?);
@@ -162,7 +173,9 @@ impl<'a> Run<'a> {
         Ok(Run {
             file: Arc::clone(command.project),
             project: Arc::clone(command.project),
-            operator: command.operator.with_image_progress(images.unwrap_or_default()),
+            operator: command
+                .operator
+                .with_image_progress(images.unwrap_or_default(), !command.project.hosts.is_empty()),
             name: command.name,
             started: Instant::now(),
             planner,
@@ -288,6 +301,10 @@ pub(crate) struct SoFar {
     is_paused: bool,
     /// Steps may have changed the project.
     has_begun: bool,
+    /// What to restore if they fail.
+    attempt: Option<going_back::Attempt>,
+    /// This command has continued the return of an earlier one.
+    has_completed_return: bool,
     /// The command returns only when its services are up.
     waits: bool,
     /// The number of changes, without those of hosts.

@@ -1,7 +1,7 @@
 //! A project on its ready pool: observes it, and plans and executes changes of its services.
 
 mod addresses;
-mod certificates;
+pub(crate) mod certificates;
 pub(crate) mod inspection;
 pub(crate) mod promoted;
 mod pull_policies;
@@ -218,9 +218,11 @@ impl Session {
             let last = self.revisions().last(&observed).await.logged().flatten();
             let last = last.filter(|_| project.hosts.is_empty() || engines.manager.is_some());
             self.observe_promoted(last.as_ref(), &mut observed).await?;
+            observed.later_commit = self.later_commit(last.as_ref());
             observed.decrypted = last.map(|own| own.decrypted).unwrap_or_default();
             observed.pulled.clone_from(&self.pulled);
             self.builders.add_to(project, &mut observed);
+            self.observe_kept_builds(&mut observed).await?;
             self.observe_departed(&mut observed).await;
             bind_copies::observe(engines, &project.name, &self.contents, &mut observed).await?;
             crate::data::observe(project, &self.operator, engines, self.intent.as_ref(), &mut observed).await?;
@@ -365,7 +367,14 @@ impl Session {
         let session = inspected.session.as_deref().unwrap_or(self);
         let plan = session.plan(&observed, intent)?;
         inspected.unpulled.map_or(Ok(()), Err)?;
-        execute::whole(held, &plan, &session.step_context()).await
+        let context = session.step_context();
+        let changes = execute::whole(held, &plan, &context).await?;
+        // The next step of an upgrade stops old replicas.
+        if matches!(intent, Intent::Replace { .. }) && !context.started.replicas.lock().is_empty() {
+            let observed = session.observe_existing().await?;
+            Box::pin(crate::wait::lifetime::watch(&context, &observed, &[].into())).await?;
+        }
+        Ok(changes)
     }
 
     pub(super) fn note(&self, message: String) {

@@ -4,6 +4,7 @@ pub(crate) mod container_watch;
 pub(crate) mod definitions;
 mod log_defaults;
 mod named_locks;
+pub(crate) mod started;
 pub(crate) mod task_history;
 pub(crate) mod task_watch;
 
@@ -24,6 +25,7 @@ use crate::polling::{Wait, interruptible};
 use crate::step_context::container_watch::ContainerWatch;
 use crate::step_context::definitions::Definitions;
 use crate::step_context::log_defaults::LogDefaults;
+use hoist_base::difference::confidential::{SecretValues, is_confidential};
 use hoist_compose::{Project, Service};
 use hoist_engine::observation::ObservedTask;
 use hoist_engine::transfer::{BlockedRecord, TransferOptions};
@@ -60,6 +62,9 @@ pub struct StepContext {
     pub(super) containers: Arc<ContainerWatch>,
     /// Cancelled when the step with this context no longer counts towards `parallel`.
     pub(super) working: CancellationToken,
+    /// Cancelled when the trial replica of the step with this context has passed.
+    pub(super) trial_passed: CancellationToken,
+    pub(super) started: Arc<started::Started>,
     pub(super) definitions: Arc<Definitions>,
     pub(super) log_defaults: Arc<LogDefaults>,
     /// Descriptions of the `pre_stop` hooks that have failed.
@@ -81,6 +86,8 @@ impl StepContext {
         StepContext {
             containers: ContainerWatch::new(&project.name),
             working: CancellationToken::new(),
+            trial_passed: CancellationToken::new(),
+            started: Arc::default(),
             log_defaults: Arc::new(LogDefaults::new(&project.name, &engines)),
             project,
             engines,
@@ -115,6 +122,7 @@ impl StepContext {
             // A project's own image named `haproxy` must not become that of the ingress.
             references: Arc::default(),
             builders: Arc::default(),
+            started: Arc::default(),
             ..self.clone()
         }
     }
@@ -177,6 +185,18 @@ impl StepContext {
             relay: self.engines.manager.clone().filter(|_| self.operator.relay),
             interrupt: self.interrupt.clone(),
         }
+    }
+
+    /// Returns what the output of the project's containers must not reveal: its secrets, and its variables that seem
+    /// to be one.
+    pub(super) fn secret_values(&self) -> SecretValues {
+        let variables = self.project.services.values().flat_map(|service| &service.environment);
+        let confidential = variables.filter_map(|(name, value)| {
+            value
+                .as_ref()
+                .filter(|value| is_confidential(name, &[value.as_str().into()]))
+        });
+        (self.contents.secret_values()).with_variables(confidential.chain(&self.project.encrypted.values))
     }
 
     /// Reports the progress of a service.

@@ -204,7 +204,7 @@ pub(crate) fn add_notes(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
     for service in chosen {
         let (name, own) = (&service.name, of_service(project, service));
         let mut note = |text: &str, attribute: &str| {
-            builder.note(
+            builder.standing_note(
                 format!("service `{name}` {text}"),
                 Some(format!("services.{name}.{attribute}")),
             )

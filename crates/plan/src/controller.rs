@@ -35,7 +35,7 @@ pub const RECEIVERS: &str = "x-pool: notify";
 pub const METRICS_NETWORK: &str = "hoist-metrics";
 
 /// Rises when running controllers must be replaced within one version of Hoist.
-const EDITION: u32 = 3;
+const EDITION: u32 = 4;
 
 /// What the controller does apart from certificates.
 #[derive(Debug, Clone, Default, PartialEq)]

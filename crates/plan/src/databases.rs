@@ -5,7 +5,6 @@ pub mod postgres;
 use crate::data::{self, DataSource};
 use crate::plan_builder::PlanBuilder;
 use crate::running_service::RunningService;
-use crate::swarm::spec_parts;
 use hoist_compose::model::{Mount, Project, Service};
 use hoist_compose::normal_path;
 use hoist_engine::Observation;
@@ -196,10 +195,7 @@ pub(crate) fn note_passwords(builder: &mut PlanBuilder<'_>, service: &Service) {
     if !has_data || !builder.is_replaced(&service.name) || !builder.intent().redefines(project, service, observed) {
         return;
     }
-    let running = RunningService::of(observed, &service.name);
-    let of_swarm = (running.service).and_then(|found| spec_parts::container(&found.spec)?.env.as_ref());
-    let of_container = || running.first_container()?.definition.as_ref()?.config.env.as_ref();
-    let before = of_swarm.or_else(of_container).map_or(&[][..], Vec::as_slice);
+    let before = RunningService::of(observed, &service.name).environment();
     for name in database.passwords.split_whitespace() {
         let Some(Some(value)) = service.environment.get(name) else {
             continue;

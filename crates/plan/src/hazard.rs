@@ -6,6 +6,7 @@
 
 mod anonymous;
 mod empty_start;
+mod release;
 mod replicas;
 mod running;
 
@@ -46,7 +47,9 @@ pub(crate) fn with_errors(
         hazards.extend(of_major_version(builder, service));
         hazards.extend(anonymous::find(builder, service));
         hazards.extend(empty_start::find(builder, service));
+        hazards.extend(release::of_lost_variables(builder, service));
     }
+    hazards.extend(release::of_older_commit(builder));
     hazards.extend(anonymous::of_leaving(builder));
     hazards.extend(empty_start::of_changed_drivers(builder, services));
     hazards.into_iter().map(PlanError::from).chain(errors).collect()

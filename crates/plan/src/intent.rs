@@ -1,6 +1,6 @@
 //! Defines the change that a command requests from the planner.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::data::DataSource;
 use super::one_off::OneOff;
@@ -30,6 +30,8 @@ pub enum Intent {
         replicas: BTreeMap<String, u64>,
         /// Exact image by service name. Overrides the image names of the file.
         images: BTreeMap<String, ImageName>,
+        /// Leave all other services as they are. Empty: restore all.
+        only: BTreeSet<String>,
     },
     /// `upgrade OLD NEW`: run this many replicas of the new service.
     Replace {
@@ -86,6 +88,8 @@ pub struct UpOptions {
     pub recreate_volumes: bool,
     /// Volumes and paths that may start without their former data, by key or name.
     pub start_empty: Vec<String>,
+    /// Deploy a commit although a later one runs.
+    pub older_commit: bool,
     /// Remove services that are no longer in the Compose file.
     pub remove_orphans: bool,
     /// Replace hosts whose definition in the Compose file has changed.
@@ -117,7 +121,7 @@ impl Intent {
         match self {
             Intent::Apply(options) => options.services.iter().map(String::as_str).collect(),
             Intent::Scale { replicas, .. } => replicas.keys().map(String::as_str).collect(),
-            Intent::Restore { .. } => Vec::new(),
+            Intent::Restore { only, .. } => only.iter().map(String::as_str).collect(),
             Intent::Replace {
                 replacement,
                 dependencies,
@@ -204,6 +208,16 @@ impl Intent {
     /// changed.
     pub fn keeps_definitions(&self) -> bool {
         matches!(self, Intent::Scale { .. } | Intent::Move { .. }) || self.has(|options| options.no_recreate)
+    }
+
+    /// Returns whether this is an `up` that replaces what differs from the files and from their sources.
+    pub fn deploys_sources(&self) -> bool {
+        self.has(|options| !options.no_recreate && options.one_off.is_none())
+    }
+
+    /// Returns whether a failure on a pool restores the services that the command has changed.
+    pub fn goes_back(&self) -> bool {
+        self.deploys_sources() && self.has(|options| options.in_service.is_none() && !options.no_start)
     }
 
     /// Returns whether the command gives a service the definition of the file.

@@ -36,6 +36,7 @@ pub mod registry_mirror;
 pub mod replacement;
 pub mod resources;
 mod running_service;
+mod same_code;
 pub mod shell;
 pub mod standing_notes;
 pub mod swarm;
@@ -91,6 +92,10 @@ pub struct Plan {
     pub addresses: Vec<preflight::addresses::AddressUse>,
     /// The subnets of the cluster's address range, after the plan.
     pub range: Option<preflight::addresses::RangeUse>,
+    /// The services whose steps start once the trial replica of another one has passed, each with that one.
+    pub follows_trial: BTreeSet<(String, String)>,
+    /// The messages of those notes that stay true until the file changes.
+    pub standing_notes: BTreeSet<String>,
     /// Notes for the operator, such as a reason for a deviation from the Compose file.
     pub notes: Vec<Note>,
     /// The container that `hoist run` creates after the steps.
@@ -321,6 +326,13 @@ pub enum Action {
         /// Stop the container first.
         restart: bool,
     },
+    /// Gives a container without a restart policy the default one of a pool. It keeps running.
+    EnableRestarts {
+        service: String,
+        host: String,
+        name: String,
+        id: String,
+    },
     RemoveContainer {
         service: String,
         host: String,
@@ -400,6 +412,7 @@ impl Action {
             Action::CreateContainer { container } => Some(&container.service),
             Action::ReplaceContainers { service, .. }
             | Action::StartContainer { service, .. }
+            | Action::EnableRestarts { service, .. }
             | Action::AwaitDependency { service, .. }
             | Action::RemoveContainer { service, .. }
             | Action::SetAsideContainer { service, .. }

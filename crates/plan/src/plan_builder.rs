@@ -15,9 +15,10 @@ use super::intent::Intent;
 use super::placement::{PlacementFailure, PlacementRequest, Placer, Reservation};
 use super::{Difference, Note, Plan, PlanError, Readiness};
 use crate::running_service::node_of;
+use crate::swarm::runtime::{self, Runtime};
 use hoist_compose::model::{DependencyCondition, DeployMode, Project, Service};
-use hoist_engine::Observation;
-use hoist_engine::observation::{ObservedNode, Target, TaskState};
+use hoist_engine::observation::{ObservedNode, ObservedService, Target, TaskState};
+use hoist_engine::{Observation, labels};
 
 /// The observed state and the digests that the plan is computed from.
 #[derive(Debug, Clone, Copy)]
@@ -58,7 +59,7 @@ impl<'a> PlanBuilder<'a> {
             steps: steps::Steps::default(),
             details: Plan::default(),
             pins: Pins::new(project, situation.observed, intent),
-            placer: occupied(situation.observed),
+            placer: occupied(project, situation.observed, intent),
             container_hosts: BTreeMap::new(),
             claims: BTreeMap::new(),
             replaced: BTreeSet::new(),
@@ -82,15 +83,15 @@ impl<'a> PlanBuilder<'a> {
         self.observed().target()
     }
 
-    /// Returns the image that a service must run whatever its name stands for: that of a revision, or a promoted one.
+    /// Returns the image that a service must run whatever its name stands for: that of a revision, a promoted one, or
+    /// the one that `--no-build` keeps.
     pub(super) fn exact_image(&self, service: &str) -> Option<&'a hoist_engine::ImageName> {
-        let project = self.project();
-        let promoted = || {
-            self.observed()
-                .promoted
-                .get(&*project.services.get(service)?.image_name(&project.name))
+        let (project, observed) = (self.project(), self.observed());
+        let by_name = || {
+            let name = project.services.get(service)?.image_name(&project.name);
+            observed.promoted.get(&*name).or(observed.kept_builds.get(&*name))
         };
-        self.intent.exact_image(service).or_else(promoted)
+        self.intent.exact_image(service).or_else(by_name)
     }
 
     /// Returns the reason of the step that brings such an image to hosts.
@@ -169,6 +170,12 @@ impl<'a> PlanBuilder<'a> {
         }
     }
 
+    /// Adds a note about a service that stays true until its definition changes.
+    pub(super) fn standing_note(&mut self, message: String, path: Option<String>) {
+        self.details.standing_notes.insert(message.clone());
+        self.note(message, path);
+    }
+
     /// Adds a note about an object that differs from the file and stays as it is.
     pub(super) fn note_differences(&mut self, message: String, path: String, differences: Vec<Difference>) {
         let place = self.project.places.nearest(&path).cloned();
@@ -191,7 +198,7 @@ impl<'a> PlanBuilder<'a> {
                     "service `{}` keeps the {kept} replicas that it was scaled to: the file does not set a number",
                     service.name
                 );
-                self.note(message, Some(format!("services.{}.deploy.replicas", service.name)));
+                self.standing_note(message, Some(format!("services.{}.deploy.replicas", service.name)));
             }
             _ => {}
         }
@@ -244,8 +251,19 @@ pub(super) fn readiness(project: &Project, service: &Service) -> Readiness {
     }
 }
 
-/// Returns the cluster's hosts with the reservations and ports of the project's Swarm services.
-fn occupied(observed: &Observation) -> Placer<'_> {
+/// Returns the cluster's hosts with the reservations and ports of the project's Swarm services. One that becomes
+/// containers leaves them to these.
+fn occupied<'a>(project: &Project, observed: &'a Observation, intent: &Intent) -> Placer<'a> {
+    let becomes_containers = |found: &ObservedService| {
+        let defined = found
+            .labels
+            .get(labels::SERVICE)
+            .and_then(|name| project.services.get(name));
+        defined.is_some_and(|service| {
+            intent.redefines(project, service, observed)
+                && matches!(runtime::of(project, service), Ok(Runtime::Container { .. }))
+        })
+    };
     let mut placer = Placer::new(observed.nodes());
     let placed = observed
         .tasks
@@ -257,6 +275,9 @@ fn occupied(observed: &Observation) -> Placer<'_> {
         let (Some(node), Some(service)) = (node, service) else {
             continue;
         };
+        if becomes_containers(service) {
+            continue;
+        }
         let template = service.spec.task_template.as_ref();
         let reserved = template.map(Reservation::of_task).unwrap_or_default();
         let ports = task.ports.iter().map(|port| (port.published, port.protocol.clone()));

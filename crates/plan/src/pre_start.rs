@@ -3,11 +3,8 @@
 //! A hook sees what a replica sees: environment, mounts, configs, secrets and networks. It has
 //! neither its names and ports, nor its entrypoint, healthcheck and restrictions.
 
-mod same_code;
-
 use std::collections::HashMap;
 
-pub(crate) use self::same_code::hold_back;
 use crate::engine_types::{self, some_if_any};
 use crate::plan_builder::{PlanBuilder, StepId};
 use crate::preflight::placeholders;

@@ -74,7 +74,7 @@ pub(crate) fn check(builder: &mut PlanBuilder<'_>, services: &[&Service]) -> Vec
 /// Adds a note about an attribute, unless the plan does not change the service.
 fn note(builder: &mut PlanBuilder<'_>, service: &Service, message: String, path: String) {
     if !builder.details().unchanged.contains(&service.name) {
-        builder.note(message, Some(path));
+        builder.standing_note(message, Some(path));
     }
 }
 

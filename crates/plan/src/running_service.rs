@@ -57,6 +57,14 @@ impl<'a> RunningService<'a> {
         replicas.min_by_key(|found| &found.name)
     }
 
+    /// Returns the entries `NAME=VALUE` that its replicas have.
+    pub(super) fn environment(&self) -> &'a [String] {
+        let of_swarm =
+            (self.service).and_then(|found| crate::swarm::spec_parts::container(&found.spec)?.env.as_deref());
+        let of_container = || self.first_container()?.definition.as_ref()?.config.env.as_deref();
+        of_swarm.or_else(of_container).unwrap_or_default()
+    }
+
     pub(super) fn exists(&self) -> bool {
         self.service.is_some() || self.first_container().is_some()
     }

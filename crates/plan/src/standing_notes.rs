@@ -1,17 +1,52 @@
-//! Finds the limits of a pool that stay until its hosts change. A change of hosts reports those that
-//! it brings about. After that, only `status` and `doctor` show them.
+//! Handles the notes that stay true until the hosts or the file change. The command that brings one about reports it.
+//! After that, only `doctor` shows those about the hosts.
+
+use serde_json::Value;
 
 use crate::engine_releases::{self, RECOMMENDED};
+use crate::operations::revision::Revision;
 use crate::problem::{Problem, Severity};
 use crate::resources::encryption::hosts_without_esp;
 use crate::shell::word;
-use hoist_compose::Project;
+use crate::{Note, Plan};
+use hoist_compose::jobs::as_services;
+use hoist_compose::{Project, plain_yaml};
 use hoist_engine::labels;
 use hoist_engine::observation::ObservedNode;
 use hoist_hosts::groups::wants_encryption;
 
 pub(crate) const NO_IPVS: &str = "the hosts' kernel has no IPVS: services are found by DNS round robin instead of a \
     virtual IP, and ports are published on the hosts that run the replicas";
+
+/// The attributes that an everyday release changes, and that no standing note depends on.
+const ROUTINE: [&str; 5] = ["image", "build", "environment", "env_file", "labels"];
+
+/// Removes the standing notes that were already true for the last revision.
+pub fn drop_known(plan: &mut Plan, project: &Project, last: &Revision) {
+    let text = project.canonical.loadable_yaml();
+    let read = |text: &str| {
+        let mut document = as_services(plain_yaml("project", text).ok()?);
+        let mut services = document.as_object_mut()?.remove("services")?;
+        for definition in services.as_object_mut()?.values_mut().filter_map(Value::as_object_mut) {
+            definition.retain(|attribute, _| !ROUTINE.contains(&attribute.as_str()));
+        }
+        Some((services, document))
+    };
+    let (Some((now, rest)), Some((then, former_rest))) =
+        (read(&text), read(&last.as_seen_from(project, &text).project))
+    else {
+        return;
+    };
+    let is_known = |note: &Note| {
+        let path = format!("{}.", note.path.as_deref().unwrap_or_default());
+        let mut services = project.services.keys();
+        plan.standing_notes.contains(&note.message)
+            && services.any(|name| path.starts_with(&format!("services.{name}.")) && now[name] == then[name])
+    };
+    if rest == former_rest {
+        plan.notes.retain(|note| !is_known(note));
+    }
+}
 
 /// Returns a hint for a service that connects, but may wait for the former address of another one.
 #[doc(hidden)]

@@ -134,7 +134,9 @@ fn project(details: &Details, replicas: &[LiveReplica<'_>], is_own: bool) -> Val
         "jobs": Value::from_iter(summary.jobs.iter().map(JobSummary::json)),
         "backups": Value::from_iter(summary.backups.iter().map(BackupSummary::json)),
         "change": change,
-        "revision": summary.revision.as_ref().map(|last| json!({"number": last.number, "at": last.at})),
+        "revision": summary.revision.as_ref().map(|last| json!({
+            "number": last.number, "at": last.at, "commit": last.commit.as_ref().map(ToString::to_string),
+        })),
         "differences": summary.differences,
         "graph": drawings::dependencies(&details.defined),
     })
@@ -194,6 +196,7 @@ pub(crate) fn history(project: &Project, mut history: History, commands: &dyn Co
             step.map(|step| step.map_or_else(|error| cause_chain(&error), |own| commands.difference(&own)));
         json!({
             "number": new.number, "at": new.at, "user": new.user, "machine": new.machine, "command": new.command,
+            "commit": new.commit.as_ref().map(ToString::to_string),
             "text": difference, "errors": history.traffic.get(&new.number).map(|own| own.errors_text()),
         })
     });

@@ -36,6 +36,9 @@ pub struct ChangeOptions {
     /// Let this volume or path start without its former data
     #[arg(long, value_name = "VOLUME")]
     start_empty: Vec<String>,
+    /// Deploy the commit of the folder although a later one runs
+    #[arg(long)]
+    older_commit: bool,
     #[command(flatten)]
     orphans: OrphanOptions,
 }
@@ -84,6 +87,7 @@ impl ChangeOptions {
             no_recreate: self.no_recreate,
             recreate_volumes: self.recreate_volumes,
             start_empty: self.start_empty.clone(),
+            older_commit: self.older_commit,
             ..self.orphans.resolve(settings)?
         })
     }

@@ -306,6 +306,9 @@ pub(super) fn lines(step: &Step) -> Vec<PlanLine> {
         Action::StartContainer {
             service, host, name, ..
         } => container(Effect::Change, "start_container", name, service, host),
+        Action::EnableRestarts {
+            service, host, name, ..
+        } => container(Effect::Change, "enable_restarts", name, service, host),
         Action::RemoveContainer {
             service, host, name, ..
         } => container(Effect::Remove, "remove_container", name, service, host),

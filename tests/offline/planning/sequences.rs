@@ -199,6 +199,7 @@ impl Simulation {
             Command::RollBackTo(index) if !self.revisions.is_empty() => {
                 let (file, replicas) = index.get(&self.revisions).clone();
                 let restore = Intent::Restore {
+                    only: [].into(),
                     replicas,
                     images: BTreeMap::new(),
                 };

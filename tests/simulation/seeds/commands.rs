@@ -285,7 +285,7 @@ impl Command {
             Command::Resume => in_service::decide(project, operator, Decision::Resume, &[]).await,
             Command::Confirm => in_service::decide(project, operator, Decision::Confirm, &[]).await,
             Command::Rollback => in_service::decide(project, operator, Decision::RollBack, &[]).await,
-            Command::RollbackTo(number) => history::roll_back_to(project, operator, number).await,
+            Command::RollbackTo(number) => history::roll_back_to(project, operator, number.into()).await,
             Command::Drain(host) => {
                 let hosts = [host.to_owned()];
                 let work = manage_hosts::drain(&project, operator, &hosts);

@@ -102,7 +102,7 @@ async fn announced(invocation: &Invocation, operator: &Operator) -> Result<Optio
     let only_steps = |plan| (plan, BTreeSet::new());
     let (plan, services) = match (command, command.intent()) {
         (_, Some(intent)) => only_steps(plan_up::plan(&project, operator, &intent, |_| {}).await?),
-        (Command::RollbackTo(number), _) => only_steps(history::planned(&project, operator, number).await?),
+        (Command::RollbackTo(number), _) => only_steps(history::planned(&project, operator, number.into()).await?),
         (Command::Down | Command::DownWithImages, _) => {
             only_steps(down::plan(&project, operator, &command.down_options()).await?)
         }

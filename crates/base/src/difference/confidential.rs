@@ -113,10 +113,10 @@ impl SecretValues {
         let has = |text: &String| self.are_in(&difference.path, text);
         // No revision says where the variables of a failed change came from.
         let may_be_unknown = !self.variables.is_empty() && difference.path.starts_with("environment.");
-        if matches!(&difference.values, super::Values::Changed { old, new }
-            if old.iter().chain(new).any(has) || may_be_unknown && new.is_none())
+        if let super::Values::Changed { old, new } = &difference.values
+            && (old.iter().chain(new).any(has) || may_be_unknown && new.is_none())
         {
-            difference.values = super::Values::Hidden;
+            difference.values = super::Values::hidden(old.is_some(), new.is_some());
         }
     }
 }

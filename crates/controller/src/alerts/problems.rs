@@ -103,6 +103,7 @@ pub(crate) struct View {
     pub certificates: Store,
     dns: BTreeMap<String, Published>,
     unserved: Unserved,
+    pub reports: crate::reporters::Reports,
 }
 
 fn subject_of(service: &ObservedService) -> String {
@@ -139,6 +140,10 @@ impl View {
             self.services
                 .retain(|one| (has(one, labels::SERVICE) || has(one, labels::SYSTEM)) && !has(one, labels::JOB));
             self.routes = Route::all(&self.services);
+            self.reports.update(engine, &self.services, &self.tasks).await;
+            self.reports
+                .by_node
+                .retain(|id, _| self.nodes.iter().any(|node| node.id == *id));
             // While a router is replaced, its last report stands.
             if self.services.iter().any(|one| has(one, labels::INGRESS))
                 && let Ok(Some(report)) = engine.unserved().await
@@ -183,6 +188,15 @@ impl View {
                 .all(|own| own.labels.get(labels::PROJECT) != Some(&route.project))
         };
         all.extend(services.iter().map(|service| self.of_service(service, now)));
+        let is_of_preview = |finding: &Finding| {
+            let project = finding.subject.split('/').next();
+            (previews.iter()).any(|found| found.labels.get(labels::PROJECT).map(String::as_str) == project)
+        };
+        all.extend(
+            self.of_containers()
+                .into_iter()
+                .filter(|finding| !is_of_preview(finding)),
+        );
         all.extend(
             self.routes
                 .iter()
@@ -246,6 +260,12 @@ impl View {
                 .services
                 .iter()
                 .filter(|one| one.labels.contains_key(labels::SERVICE) && self.has_run_on(one, node));
+            let containers = self
+                .reports
+                .by_node
+                .get(&node.id)
+                .into_iter()
+                .flat_map(|report| report.keys().cloned());
             let data = self
                 .records
                 .iter()
@@ -258,7 +278,7 @@ impl View {
                 });
             format!(
                 "is down{}{}",
-                listed("it ran", services.map(subject_of)),
+                listed("it ran", services.map(subject_of).chain(containers)),
                 listed("it has the data", data)
             )
         });
@@ -309,6 +329,43 @@ impl View {
         })
     }
 
+    /// Judges the services that run as containers.
+    fn of_containers(&self) -> Vec<Finding> {
+        let mut problems: BTreeMap<&String, Option<String>> = BTreeMap::new();
+        for node in self.hosts() {
+            for (subject, problem) in self.reports.by_node.get(&node.id).into_iter().flatten() {
+                let entry = problems.entry(subject).or_default();
+                if let (None, Some(problem)) = (&entry, problem) {
+                    *entry = Some(format!("has a container on host `{}` that {problem}", node.host_name()));
+                }
+            }
+        }
+        // A service that has just become a Swarm service has its own finding.
+        problems.retain(|subject, _| self.services.iter().all(|found| subject_of(found) != **subject));
+        let finding = |(subject, problem): (&String, Option<String>)| {
+            let mut finding = Finding::of(
+                "service",
+                subject,
+                &format!("service `{subject}`"),
+                problem,
+                "has no failing container any more",
+            );
+            finding.delay = 60;
+            let project = subject.split('/').next().unwrap_or_default();
+            if finding.health == Health::Bad && self.is_being_changed(project) {
+                finding.health = Health::Unknown;
+            }
+            finding
+        };
+        problems.into_iter().map(finding).collect()
+    }
+
+    fn is_being_changed(&self, project: &str) -> bool {
+        self.locks
+            .iter()
+            .any(|(locked, command)| locked == project && command != jobs::VERIFY)
+    }
+
     fn of_service(&self, service: &ObservedService, now: i64) -> Finding {
         let (verdict, subject) = (health::judge(service, self.facts(now)), subject_of(service));
         let fault = verdict.faults.first().map(|_| verdict.to_string());
@@ -327,11 +384,9 @@ impl View {
         }
         // The message about the host, or the one about the deployment, covers it.
         let mut lost = self.hosts().filter(|node| !node.ready && node.active);
-        let is_changed = |(project, command): &(String, String)| {
-            service.labels.get(labels::PROJECT) == Some(project) && command != jobs::VERIFY
-        };
+        let project = service.labels.get(labels::PROJECT);
         if finding.health == Health::Bad
-            && (self.locks.iter().any(is_changed)
+            && (project.is_some_and(|project| self.is_being_changed(project))
                 || (crashed.is_none() && lost.any(|node| self.has_run_on(service, node))))
         {
             finding.health = Health::Unknown;

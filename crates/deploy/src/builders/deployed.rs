@@ -94,10 +94,11 @@ pub(crate) async fn find(
     let mut lacks_one = false;
     for one in &builds {
         match local.get(&one.image) {
-            Some(found) if found.id == one.exact => {}
-            // The operator may have built it on purpose, such as for a newer base image.
-            Some(found) if built_from::is_current(operator, &one.image, &found.id, &one.build).await != Some(false) => {
-                return Ok(None);
+            Some(found) if built_from::is_current(operator, &one.image, &found.id, &one.build).await == Some(true) => {
+                // The operator may have built it on purpose, such as for a newer base image.
+                if found.id != one.exact {
+                    return Ok(None);
+                }
             }
             _ => lacks_one = true,
         }
@@ -138,6 +139,7 @@ async fn on_a_host(engines: &Engines, one: &DeployedBuild<'_>) -> Result<Option<
             return Ok(Some(PlatformBuilds {
                 parts: vec![part],
                 exact: Some(ImageName::parse(&one.exact)),
+                is_deployed: true,
             }));
         }
     }

@@ -9,24 +9,20 @@ use crate::lock::{self, Lock};
 use crate::operator::Operator;
 use crate::pipeline::{self, Command};
 use crate::pool::{self, Pool};
-use crate::state::contents::{Contents, in_cluster, withheld};
+use crate::state::contents::{Contents, withheld};
 use crate::state::digest_key;
+use crate::state::revisions::restorable::{Restorable, names_of};
 use crate::state::revisions::{self, Revisions};
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use hoist_base::difference::confidential::SecretValues;
-use hoist_compose::model::{FileObject, FileSource};
 use hoist_compose::{Project, Service};
 use hoist_engine::error::Logged;
-use hoist_engine::jobs::BACKUP;
+use hoist_engine::observe;
 use hoist_engine::viewers::without_values;
-use hoist_engine::{ImageName, labels, observe};
 use hoist_plan::operations::revision::{
-    self, AppliedService, DiffSection, Digests, FailedChange, ObjectNames, Obsolete, Redaction, Revision, Side,
-    encrypted, hooks,
+    self, DiffSection, FailedChange, ObjectNames, Obsolete, Redaction, Revision, Side, encrypted, hooks,
 };
-use hoist_plan::swarm::runtime::{self, Runtime};
-use hoist_plan::swarm::service_changes;
-use hoist_plan::{Intent, Plan};
+use hoist_plan::{Note, Plan};
 
 /// The recorded changes of a project. Each list starts with the oldest.
 #[derive(Debug, Clone, Default)]
@@ -240,6 +236,25 @@ pub(super) fn differences_to_file(
     differences(&project.name, old.as_seen_from(project, &text).side(), file)
 }
 
+/// The state that a rollback restores.
+#[derive(Debug, Clone, Default)]
+pub struct Destination {
+    pub revision: u64,
+    /// On a pool: also its passwords, in place of those of the last revision.
+    pub former_secrets: bool,
+    /// Leave all other services as they are.
+    pub only: Option<BTreeSet<String>>,
+}
+
+impl From<u64> for Destination {
+    fn from(revision: u64) -> Self {
+        Destination {
+            revision,
+            ..Destination::default()
+        }
+    }
+}
+
 /// Rolls the whole project back to a revision and records the result as a new one.
 ///
 /// Restores its services with their exact images and numbers of replicas, and removes all others but
@@ -251,13 +266,18 @@ pub(super) fn differences_to_file(
 pub fn roll_back_to(
     project: Arc<Project>,
     operator: &Operator,
-    number: u64,
+    destination: Destination,
 ) -> LocalBoxFuture<'_, Result<(), DeployError>> {
     Box::pin(async move {
-        let words = format!("rollback --to {number}");
+        let option = if destination.former_secrets {
+            " --former-secrets"
+        } else {
+            ""
+        };
+        let words = format!("rollback --to {}{option}", destination.revision);
         lock::while_holding(&project.name, operator, &words, async |lock, operator| {
             let pool = lock.reach(&project, operator).await?;
-            restore(&project, operator, &pool, number, &words, lock).await
+            restore(&project, operator, &pool, &destination, &words, lock).await
         })
         .await
     })
@@ -268,16 +288,19 @@ pub(super) async fn restore(
     project: &Project,
     operator: &Operator,
     pool: &Pool,
-    number: u64,
+    destination: &Destination,
     words: &str,
     lock: &Lock,
 ) -> Result<(), DeployError> {
-    let (former, contents, intent) = former(project, operator, pool, number, false).await?;
-    let former = Arc::new(former);
-    let command = Command::new(&former, operator, Some("rollback"), words);
+    let (former, note) = former(project, operator, pool, destination, false).await?;
+    if let Some(note) = note {
+        operator.events.note(note);
+    }
+    let project = Arc::new(former.project);
+    let command = Command::new(&project, operator, Some("rollback"), words);
     let planner = FromFile {
-        intent: &intent,
-        contents: Some(&contents),
+        intent: &former.intent,
+        contents: Some(&former.contents),
         words,
     };
     command.change_under(lock, &planner).await.map(drop)
@@ -291,79 +314,48 @@ pub(super) async fn restore(
 pub fn planned<'a>(
     project: &'a Project,
     operator: &'a Operator,
-    number: u64,
+    destination: Destination,
 ) -> BoxFuture<'a, Result<Plan, DeployError>> {
     Box::pin(async move {
         let pool = pool::reached(project, operator).await?;
-        let (former, contents, intent) = former(project, operator, &pool, number, true).await?;
+        let (former, note) = former(project, operator, &pool, &destination, true).await?;
         let planner = FromFile {
-            intent: &intent,
-            contents: Some(&contents),
+            intent: &former.intent,
+            contents: Some(&former.contents),
             words: "",
         };
-        Ok(pipeline::dry_run::<()>(&former, operator, &planner).await?.plan)
+        let mut plan = pipeline::dry_run::<()>(&former.project, operator, &planner).await?.plan;
+        plan.notes.extend(note.map(Note::of));
+        Ok(plan)
     })
 }
 
-/// Returns the project of a revision, its contents and the intent to restore it.
+/// Returns what to run, and a note about the passwords that stay.
 async fn former(
     project: &Project,
     operator: &Operator,
     pool: &Pool,
-    number: u64,
+    destination: &Destination,
     dry_run: bool,
-) -> Result<(Project, Contents, Intent), DeployError> {
-    let revisions = Revisions::of(&project.name, operator, &pool.engines).all().await?;
-    let revision = find(project, &revisions, number)?;
-    let mut former = revisions::load(project, revision)?;
-    former.disabled.extend(revision.services_of_other_files(&revisions));
-    // The data does not go back, so its backups continue as they are.
-    if !former.services.contains_key(BACKUP) {
-        former.disabled.push(BACKUP.to_owned());
+) -> Result<(Restorable, Option<String>), DeployError> {
+    let (number, engines) = (destination.revision, &pool.engines);
+    let revisions = Revisions::of(&project.name, operator, engines).all().await?;
+    let (mut revision, mut kept) = (find(project, &revisions, number)?.clone(), Vec::new());
+    if let (Some(present), Some(_), false) = (revisions.last(), &engines.manager, destination.former_secrets) {
+        (revision, kept) = revision::with_present_secrets(&revision, present)
+            .map_err(|reason| DeployError::content("revision", number, reason))?;
     }
-    let mut contents = Contents::default();
-    if let Some(manager) = &pool.engines.manager {
-        // Verify the configs of the revision, because someone may have replaced one.
-        let verified = manager
-            .configs(&[&format!("{}={}", labels::PROJECT, project.name)])
-            .await?;
-        let mut usable = revision.clone();
-        usable
-            .applied
-            .configs
-            .retain(|_, name| verified.iter().any(|config| config.name == *name));
-        recall_contents(&mut former, &usable);
-        contents = in_cluster::lost(&former, &usable.applied, &pool.engines, dry_run).await?;
-        revisions::check_files(&former, project, &contents, &operator.state, number)?;
+    let mut former = Restorable::of(&revision, &revisions, project, operator, engines, dry_run).await?;
+    if let Some(services) = &destination.only {
+        let observed = observe(engines, &project.name, &[], None).await?;
+        former.limit_to(services, revision::running(&observed).into_keys());
     }
-    if dry_run {
-        contents = contents.with_files(&withheld::assuming(&former, Some(revision)))?;
-    }
-    // The sources of bind mounts are not read, so the hosts keep what they have.
-    let contents = contents.with_files(&former)?.with_sources(&former, false)?;
-    let contents = contents.with_digests(&digest_key::of_project(&former, operator)?);
-    warn_of_changed_contents(&former, &contents, revision, operator);
     warn_of_hooks(project, operator, pool, &revisions, number).await?;
-    let restore = intent_of(&former, revision);
-    Ok((former, contents, restore))
-}
-
-/// Returns the intent to run the exact images and numbers of replicas of a revision.
-pub fn intent_of(former: &Project, revision: &Revision) -> Intent {
-    let services = &revision.applied.services;
-    // Revisions count the containers of global services too, but these cannot be scaled.
-    let is_global = |name: &String| former.services.get(name).is_some_and(service_changes::is_global);
-    let replicas = |(name, applied): (&String, &AppliedService)| {
-        Some((name.clone(), applied.replicas.filter(|_| !is_global(name))?))
-    };
-    let image = |(name, applied): (&String, &AppliedService)| {
-        let image = applied.image.as_deref()?;
-        Some((name.clone(), ImageName::parse(image)))
-    };
-    Intent::Restore {
-        replicas: services.iter().filter_map(replicas).collect(),
-        images: services.iter().filter_map(image).collect(),
-    }
+    let note = (!kept.is_empty()).then(|| {
+        let kept = kept.join(", ");
+        format!("these keep their present values: {kept}; `--former-secrets` restores those of revision {number}")
+    });
+    Ok((former, note))
 }
 
 fn find<'a>(project: &Project, revisions: &'a [Revision], number: u64) -> Result<&'a Revision, DeployError> {
@@ -379,45 +371,10 @@ fn differences(project: &str, old: Side<'_>, new: Side<'_>) -> Result<Vec<DiffSe
     revision::differences(old, new).map_err(|reason| DeployError::content("revision", project, reason))
 }
 
-/// Makes configs and secrets refer to the existing objects in the cluster, which still have the
-/// contents of the revision. This works only for those that no container uses, because containers
-/// get their contents from files.
-fn recall_contents(former: &mut Project, revision: &Revision) {
-    let is_placed = |service: &&Service| !matches!(runtime::of(former, service), Ok(Runtime::Service));
-    let (mut configs, mut secrets) = (BTreeSet::new(), BTreeSet::new());
-    for service in former.services.values().filter(is_placed) {
-        configs.extend(service.configs.iter().map(|reference| reference.source.clone()));
-        secrets.extend(service.secrets.iter().map(|reference| reference.source.clone()));
-    }
-    for (all, names, in_containers) in [
-        (&mut former.configs, &revision.applied.configs, configs),
-        (&mut former.secrets, &revision.applied.secrets, secrets),
-    ] {
-        for (key, object) in all.iter_mut().filter(|(key, _)| !in_containers.contains(*key)) {
-            if let Some(name) = names.get(key) {
-                *object = FileObject {
-                    name: name.clone(),
-                    external: true,
-                    source: FileSource::External,
-                    labels: object.labels.clone(),
-                };
-            }
-        }
-    }
-}
-
 /// Returns the names that configs and secrets with their current contents have in the cluster.
 fn contents_now(project: &Project, operator: &Operator) -> Result<(ObjectNames, ObjectNames), DeployError> {
     let contents = Contents::read(project)?.with_digests(&digest_key::of_project(project, operator)?);
     Ok(names_of(project, &contents))
-}
-
-fn names_of(project: &Project, contents: &Contents) -> (ObjectNames, ObjectNames) {
-    let digests = Digests {
-        configs: &contents.config_digests,
-        secrets: &contents.secret_digests,
-    };
-    revision::object_names(project, digests)
 }
 
 /// Warns about the hooks of the versions after a revision.
@@ -447,22 +404,4 @@ async fn warn_of_hooks(
     let messages = [hooks::that_stay(&versions, true), hooks::that_stay(of_file, false)];
     messages.into_iter().flatten().for_each(|own| operator.events.warn(own));
     Ok(())
-}
-
-/// Warns about contents that cannot be restored, because their files have changed since.
-fn warn_of_changed_contents(former: &Project, contents: &Contents, revision: &Revision, operator: &Operator) {
-    let (configs, secrets) = names_of(former, contents);
-    let pairs = [
-        ("config", configs, &revision.applied.configs),
-        ("secret", secrets, &revision.applied.secrets),
-    ];
-    for (kind, now, then) in pairs {
-        for (key, name) in now {
-            if then.get(&key).is_some_and(|then| *then != name) {
-                operator.events.warn(format!(
-                    "{kind} `{key}` uses its current content: Hoist does not store former contents"
-                ));
-            }
-        }
-    }
 }

@@ -9,7 +9,7 @@ mod cluster;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::history;
+use super::history::{self, Destination};
 use crate::error::{DeployError, StepError, StepFailure};
 use crate::lock;
 use crate::lock::held::Held;
@@ -29,6 +29,7 @@ use hoist_engine::observation::ObservedContainer;
 use hoist_engine::{EngineError, Observation, labels, observe};
 use hoist_plan::operations::in_service::{self, Decision};
 use hoist_plan::operations::revision;
+use hoist_plan::operations::revision::going_back::{self, Return};
 use hoist_plan::swarm::runtime::{self, Runtime};
 use hoist_plan::{self as plan, Plan};
 
@@ -51,8 +52,8 @@ pub fn decide<'a>(
         lock::while_holding(&project.name, operator, &words, async |lock, operator| {
             if decision == Decision::RollBack && services.is_empty() {
                 let pool = lock.reach(&project, operator).await?;
-                if let Some(number) = before_failure(&project, operator, &pool).await? {
-                    return history::restore(&project, operator, &pool, number, &words, lock).await;
+                if let Some(destination) = before_failure(&project, operator, &pool).await? {
+                    return history::restore(&project, operator, &pool, &destination, &words, lock).await;
                 }
             }
             let command = Command::new(&project, operator, Some(decision.as_str()), &words);
@@ -79,10 +80,11 @@ pub fn planned<'a>(
     Box::pin(async move {
         if decision == Decision::RollBack
             && services.is_empty()
-            && let Some(number) = before_failure(project, operator, &pool::reached(project, operator).await?).await?
+            && let Some(destination) =
+                before_failure(project, operator, &pool::reached(project, operator).await?).await?
         {
             return Ok(Planned::new(
-                history::planned(project, operator, number).await?,
+                history::planned(project, operator, destination).await?,
                 Vec::new(),
             ));
         }
@@ -90,8 +92,13 @@ pub fn planned<'a>(
     })
 }
 
-/// Returns the last revision if a change has failed since, and no upgrade waits for a decision.
-async fn before_failure(project: &Project, operator: &Operator, pool: &Pool) -> Result<Option<u64>, DeployError> {
+/// Returns the last revision if a change has failed since, and no upgrade waits for a decision. After a release that
+/// has gone back by itself, it keeps what that has kept.
+async fn before_failure(
+    project: &Project,
+    operator: &Operator,
+    pool: &Pool,
+) -> Result<Option<Destination>, DeployError> {
     let kept = Revisions::of(&project.name, operator, &pool.engines);
     let failed = kept.failed().await?;
     if failed.is_empty() {
@@ -102,7 +109,25 @@ async fn before_failure(project: &Project, operator: &Operator, pool: &Pool) -> 
     if !in_service::states(&observed).is_empty() {
         return Ok(None);
     }
-    Ok(revision::before_failure(&kept.all().await?, &failed, &observed))
+    let all = kept.all().await?;
+    let Some(back) = all.last().and_then(|last| Return::pending(&failed, last)) else {
+        return Ok(revision::before_failure(&all, &failed, &observed).map(Destination::from));
+    };
+    back.explain_staying()
+        .into_iter()
+        .for_each(|sentence| operator.events.warn(sentence));
+    let former = all.iter().find(|revision| revision.number == back.to);
+    // A later command may have been killed, and restored services may still lack replicas.
+    let mut only = back.services.clone();
+    if let Some(former) = former.filter(|former| former.number == back.after) {
+        only.extend(going_back::differing(former, &observed));
+    }
+    only.retain(|name| !back.staying.contains_key(name));
+    Ok((former.is_some() && !only.is_empty()).then_some(Destination {
+        revision: back.to,
+        former_secrets: true,
+        only: Some(only),
+    }))
 }
 
 struct Deciding<'a> {

@@ -16,6 +16,7 @@ use crate::pool::{self, Pool};
 use crate::session::{Session, until_hosts_answer};
 use crate::state::revisions::{self, Revisions};
 use crate::steps::images::promotion::{self, PromotedImage, Promotion};
+use hoist_base::git::Commit;
 use hoist_compose::Project;
 use hoist_engine::{ImageName, Observation, observe};
 use hoist_plan::operations::revision::{self, AppliedService};
@@ -30,6 +31,8 @@ pub struct Promote {
     notes: Vec<String>,
     /// Names the images that the files of TO would build otherwise, and whether TO runs each already.
     other_builds: Vec<(String, bool)>,
+    /// The commit that the images were built from.
+    commit: Option<Commit>,
     /// Keeps the connections to the hosts that have the images.
     source: Pool,
 }
@@ -41,10 +44,15 @@ fn up_of(project: &Project) -> String {
 
 impl Promote {
     /// Reads what `from` runs, and matches it with the services of `to`.
+    ///
+    /// # Errors
+    ///
+    /// Also if `to` would get an image that its own files build otherwise.
     pub fn prepare<'a>(
         from: &'a Project,
         to: &'a Project,
         operator: &'a Operator,
+        older_commit: bool,
     ) -> LocalBoxFuture<'a, Result<Promote, DeployError>> {
         Box::pin(async move {
             let refuse = |what: &str| DeployError::Environment {
@@ -74,6 +82,7 @@ impl Promote {
                 images: Promotion::default(),
                 intent: Intent::Apply(UpOptions {
                     images,
+                    older_commit,
                     ..UpOptions::default()
                 }),
                 words: format!("promote (images of {}, revision {})", from.name, last.number),
@@ -82,6 +91,7 @@ impl Promote {
                     last.number, from.name
                 )],
                 other_builds: Vec::new(),
+                commit: last.commit.clone(),
                 source,
             };
             // The pipeline may still repair a pool that does not answer.
@@ -96,6 +106,7 @@ impl Promote {
             let mut deployed = revisions::of_text(from, last.applied.project.clone(), last.number)?;
             deployed.directory = last.directory.clone().into();
             own.compare_builds(&deployed, to, &present);
+            own.check_builds(false)?;
             own.keep_others(from, to, &present)
                 .map_err(|missing| failure.unwrap_or(missing))?;
             Ok(own)
@@ -115,8 +126,8 @@ impl Promote {
                 continue;
             };
             let (name, other_name) = (images::name(to, wanted), images::name(from, other));
-            // Staging may have a stand-in, such as a mail server that sends nothing.
-            if images::source(to, wanted).build.is_none() && name.repository() != other_name.repository() {
+            // Staging may have a stand-in, such as a mail server that sends nothing, or try a newer database.
+            if images::source(to, wanted).build.is_none() && name != other_name {
                 continue;
             }
             let exact = match (image_of(running, service), self.images.0.get(&name)) {
@@ -205,16 +216,22 @@ impl Promote {
         Ok(())
     }
 
-    /// Fails if an image has other build settings than the files of TO.
-    #[doc(hidden)]
-    pub fn check_builds(&self) -> Result<(), DeployError> {
-        let all = Vec::from_iter(self.other_builds.iter().map(|(message, _)| message.as_str()));
+    /// Fails if an image has other build settings than the files of TO. One that TO runs already counts only with
+    /// `is_strict`.
+    pub fn check_builds(&self, is_strict: bool) -> Result<(), DeployError> {
+        let counted = self
+            .other_builds
+            .iter()
+            .filter(|(_, runs_already)| is_strict || !runs_already);
+        let all: Vec<&str> = counted.map(|(message, _)| message.as_str()).collect();
         if all.is_empty() {
             return Ok(());
         }
         Err(DeployError::Environment {
             message: all.join("; "),
-            hint: "give both environments the same `build`, and pass what differs in `environment`".to_owned(),
+            hint: "give both environments the same `build` and pass what differs in `environment`, or build for each \
+                   with its own `hoist up`"
+                .to_owned(),
         })
     }
 
@@ -225,7 +242,9 @@ impl Promote {
         operator: &'a Operator,
     ) -> LocalBoxFuture<'a, Result<Plan, DeployError>> {
         Box::pin(async move {
-            let mut plan = pipeline::dry_run::<()>(to, operator, self).await?.plan;
+            let mut plan = pipeline::dry_run::<()>(&self.at_its_commit(to), operator, self)
+                .await?
+                .plan;
             let builds = self.other_builds.iter().map(|(message, _)| message);
             plan.notes
                 .extend(self.notes.iter().chain(builds).cloned().map(Note::of));
@@ -239,13 +258,18 @@ impl Promote {
         operator: &'a Operator,
     ) -> LocalBoxFuture<'a, Result<(), DeployError>> {
         Box::pin(async move {
-            let new = self.other_builds.iter().filter(|(_, runs_already)| !runs_already);
-            let warnings = Vec::from_iter(new.map(|(message, _)| message.clone()));
-            (operator.confirm(&warnings, "Promote these images anyway?", "the promotion")).await?;
-            Command::new(to, operator, Some("promote"), &self.words)
+            let to = Arc::new(self.at_its_commit(to));
+            Command::new(&to, operator, Some("promote"), &self.words)
                 .change(self)
                 .await
         })
+    }
+
+    fn at_its_commit(&self, to: &Project) -> Project {
+        Project {
+            commit: self.commit.clone(),
+            ..to.clone()
+        }
     }
 
     fn up(&self) -> FromFile<'_> {

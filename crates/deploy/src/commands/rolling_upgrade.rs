@@ -308,7 +308,8 @@ impl Upgrade<'_> {
             format!("{}={new}", labels::SERVICE),
         ];
         for found in manager.services(&[&own[0], &own[1]]).await? {
-            let passed = routes::until_all_pass(&self.session.step_context(), new, &found.id, &found.spec).await;
+            let context = self.session.step_context();
+            let passed = routes::until_all_pass(&context, new, &found.id, &found.spec, &[].into()).await;
             passed.map_err(|error| self.failure(new, error))?;
         }
         Ok(())

@@ -195,6 +195,10 @@ pub(super) fn applied_services(project: &Project, observed: &Observation, intent
 }
 
 fn check_intent(project: &Project, intent: &Intent) -> Result<(), DeployError> {
+    // A rollback also names the services that it removes.
+    if matches!(intent, Intent::Restore { .. }) {
+        return Ok(());
+    }
     let scaled = intent.up().map(|options| options.scale.keys().map(String::as_str));
     check_named(project, intent.named().into_iter().chain(scaled.into_iter().flatten()))
 }

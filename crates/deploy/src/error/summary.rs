@@ -28,6 +28,7 @@ impl DeployError {
             DeployError::UpgradeStopped { .. } => "the new service does not come up".into(),
             DeployError::Plan(_) | DeployError::Environment { .. } => "the file cannot be applied to the pool".into(),
             DeployError::Provider(hoist_hosts::HostError::Dns { .. }) => "DNS is not up to date".into(),
+            DeployError::NoCertificate { .. } => self.to_string(),
             DeployError::Provider(_) => "a call to the provider of the hosts has failed".into(),
             DeployError::Engine(_) | DeployError::Silent { .. } => "a call to an engine has failed".into(),
             DeployError::Cluster(_) | DeployError::NotReady { .. } | DeployError::NoLeader { .. } => {

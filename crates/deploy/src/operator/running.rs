@@ -18,6 +18,7 @@ pub(crate) struct AuditedCommand {
     pub changes: bool,
     pub started: bool,
     pub of_preview: bool,
+    pub commit: Option<String>,
     pub chain: Option<AuditChain>,
     /// Connections to the engines, kept open for the last record.
     pub tunnels: Vec<Arc<Tunnel>>,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use crate::builders::Builders;
+use crate::builders::sources::ExistingBuilds;
 use crate::error::DeployError;
 use crate::operator::Operator;
 use crate::session::promoted::Promoted;
@@ -57,6 +58,14 @@ pub(super) async fn on_this_machine(
             .insert(builder.name.clone(), builder.images(&images::names(project)).await?);
     }
     let name = builder.map(|builder| builder.name.as_str());
+    let existing = ExistingBuilds {
+        project,
+        operator,
+        builders: &Builders::default(),
+        observed: &observed,
+        here: name,
+    };
+    observed.outdated_builds = existing.outdated(intent).await;
     let mut services = self::services(project, &observed, name, intent);
     services.retain(|service| !builders::has_builder(project, service) && !elsewhere.has(project, service));
     builds::in_order(project, operator, builder, &services).await
@@ -71,11 +80,19 @@ pub(super) async fn on_builders(
     intent: &Intent,
     promoted: &Promoted,
 ) -> Result<Vec<ImageName>, DeployError> {
-    let observed = Observation {
+    let mut observed = Observation {
         builds: found.all().collect(),
         promoted: promoted.clone(),
         ..Observation::default()
     };
+    let existing = ExistingBuilds {
+        project,
+        operator,
+        builders: found,
+        observed: &observed,
+        here: None,
+    };
+    observed.outdated_builds = existing.outdated(intent).await;
     let mut services = services(project, &observed, None, intent);
     services.retain(|service| found.has(project, service));
     per_platform::build(project, operator, found, &services).await

@@ -16,7 +16,7 @@ pub(super) async fn as_deployed(project: &Project, operator: &Operator) -> Resul
     let last = Revisions::of(&project.name, operator, &pool.engines).all().await?.pop();
     let mut assumed = withheld::assuming(project, last.as_ref());
     let Some(last) = last else { return Ok(assumed) };
-    let found = in_cluster::lost(project, &last.applied, &pool.engines, true).await?;
+    let found = in_cluster::lost(project, &last.applied, &[], &pool.engines, true).await?;
     for (key, digest) in assumed.encrypted.assumed.iter_mut().flatten() {
         if let Some(in_use) = found.secret_digests.get(key) {
             digest.clone_from(in_use);

@@ -182,6 +182,12 @@ impl<'a> Run<'a> {
         planned.plan = self.operator.events.phase("check", checking).await?;
         if let Some(intent) = self.description.intent {
             former_backups::check(session, observed, intent, &planned.plan).await?;
+            if observed.target().is_cluster()
+                && !planned.plan.standing_notes.is_empty()
+                && let Ok(Some(last)) = session.revisions().last(observed).await
+            {
+                hoist_plan::standing_notes::drop_known(&mut planned.plan, &session.project, &last);
+            }
             let stale = session.stale_images(intent, observed, &planned.plan).await;
             planned.plan.notes.extend(stale);
             planned.plan.notes.extend(session.unknown_origins(observed).await);

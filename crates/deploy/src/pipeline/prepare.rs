@@ -42,14 +42,17 @@ impl Run<'_> {
             let checking = Box::pin(pool::firewall::health::add_unready(project, operator, pool));
             operator.unless_interrupted("the hosts", checking).await?;
         }
+        // During a build without the lock, a later command could deploy first.
+        let may_build = project.services.values().any(|service| service.build.is_some());
         self.locks_late = match (self.description.locking, options) {
-            (Locking::IfChanging, None) | (Locking::Pool, Some(_)) => true,
-            // Images may be built, and the survey does not know the resources of a cloud.
+            (Locking::Pool, Some(_)) => true,
+            (Locking::IfChanging, None) => project.hosts.is_empty() || !may_build,
+            // The survey does not know the resources of a cloud.
             (Locking::IfChanging, Some(options)) => {
                 let is_settled = |pool: &pool::PoolSurvey| {
                     pool.is_settled(options.replace) && !options.rejoin && pool.providers.cloud().is_none()
                 };
-                pool.iter().all(is_settled) && project.services.values().all(|service| service.build.is_none())
+                pool.iter().all(is_settled) && !may_build
             }
             _ => false,
         };

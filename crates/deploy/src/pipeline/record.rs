@@ -42,6 +42,9 @@ impl Run<'_> {
         if let Some(error) = run.failed_records.take() {
             return Err(DeployError::Provider(error));
         }
+        if run.waits && self.description.intent.is_some_and(hoist_plan::Intent::deploys_sources) {
+            crate::session::certificates::require(observed, &planned.covered)?;
+        }
         if let Some(command) = self.name {
             operator.events.emit(Event::Finished {
                 command,
@@ -53,10 +56,11 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Reports what still serves and how to go back. Returns the error of the command.
+    /// Goes back, or says how to. Reports what still serves. Returns the error of the command.
     pub(super) async fn record_failure(&mut self, error: DeployError) -> DeployError {
-        let run = &self.so_far;
-        if let (DeployError::Steps { failed, .. }, true) = (&error, self.description.may_roll_back) {
+        let has_gone_back = Box::pin(self.go_back(&error)).await;
+        let (run, may_roll_back) = (&self.so_far, self.description.may_roll_back && !has_gone_back);
+        if let (DeployError::Steps { failed, .. }, true) = (&error, may_roll_back) {
             let rolled_back = failed.iter().filter_map(|step| match &step.error {
                 StepError::RolledBack { service, .. }
                 | StepError::FailsRequests { service, .. }
@@ -76,7 +80,7 @@ impl Run<'_> {
                 && let Ok(observed) = session.observe().await
             {
                 session.report_answering(session.probe_addresses(&observed).await);
-                if matches!(error, DeployError::Steps { .. }) && self.description.may_roll_back {
+                if matches!(error, DeployError::Steps { .. }) && may_roll_back {
                     session.name_the_way_back(&observed).await;
                 }
             }

@@ -12,7 +12,7 @@ use crate::session::Session;
 use crate::step_context::StepContext;
 use crate::steps::images::private;
 use crate::wait::address_probe::ProbeOutcome;
-use crate::wait::{failure_log, routers, routes, running};
+use crate::wait::{failure_log, lifetime, routers, routes, running};
 use hoist_engine::{Observation, labels};
 use hoist_plan::Intent;
 
@@ -39,7 +39,7 @@ impl Run<'_> {
     ) -> Result<Verified, DeployError> {
         let (events, context) = (&self.operator.events, session.step_context());
         let mut services = planned.touched();
-        let mut addresses = Vec::new();
+        let (mut addresses, mut unverified) = (Vec::new(), BTreeSet::new());
         if self.so_far.waits {
             if self.description.reports_addresses {
                 Box::pin(super::address::verify(session, &observed)).await?;
@@ -47,7 +47,8 @@ impl Run<'_> {
             }
             // An earlier command may have deployed these and failed here.
             if !planned.covered.is_empty() {
-                services.extend(&session.unrecorded(&observed).await & &planned.covered);
+                unverified = &session.unrecorded(&observed).await & &planned.covered;
+                services.extend(unverified.iter().cloned());
             }
             let verifying = all_serve(&context, &observed, &services, &planned.routes);
             events.phase("verify", verifying).await?;
@@ -65,6 +66,11 @@ impl Run<'_> {
             let unserved: BTreeSet<String> = unserved.map(|(service, _)| service.clone()).collect();
             let unserved = &(&unserved & &planned.covered) - &services;
             all_serve(&context, &observed, &unserved, &BTreeSet::new()).await?;
+        }
+        if self.so_far.waits {
+            let of_steps = self.so_far.context.as_ref().unwrap_or(&context);
+            let watching = Box::pin(lifetime::watch(of_steps, &observed, &unverified));
+            events.phase("watch new replicas", watching).await?;
         }
         services.extend(planned.covered.iter().cloned());
         Ok(Verified {

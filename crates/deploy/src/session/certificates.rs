@@ -1,7 +1,8 @@
 //! Waits for the first certificates of `tls: auto`, and reports the names that have none.
 //!
-//! A missing certificate is no failure of the command: DNS often changes after the deployment.
+//! A missing certificate fails `up`, but the release stays: DNS often changes after it, and the pool keeps trying.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
@@ -27,6 +28,26 @@ fn statuses(observed: &Observation) -> Vec<CertificateStatus> {
         &observed.ingress,
         jiff::Timestamp::now().as_second(),
     )
+}
+
+/// Fails if clients refuse a name of these services.
+pub(crate) fn require(observed: &Observation, services: &BTreeSet<String>) -> Result<(), DeployError> {
+    let deployed: Vec<_> = services
+        .iter()
+        .filter_map(|name| observed.service(name))
+        .cloned()
+        .collect();
+    let mut all = automatic::statuses(&deployed, &observed.ingress, jiff::Timestamp::now().as_second());
+    all.retain(|status| match status.state {
+        CertificateState::Expired => true,
+        CertificateState::Pending => status.expires.is_none(),
+        CertificateState::Valid | CertificateState::Overdue | CertificateState::SelfSigned => false,
+    });
+    if all.is_empty() {
+        return Ok(());
+    }
+    let names = all.into_iter().map(|status| status.name).collect();
+    Err(DeployError::NoCertificate { names })
 }
 
 fn is_ordering(observed: &Observation) -> bool {

@@ -86,7 +86,16 @@ impl Session {
             observed.promoted = kept(last, &self.project, self.intent.as_ref());
         }
         observed.promoted.extend(self.promotion.clone().unwrap_or_default());
-        let exact = Vec::from_iter(observed.promoted.values().cloned());
+        let exact = observed.promoted.values().cloned().collect();
+        self.observe_exact(exact, observed).await
+    }
+
+    /// Adds to an observation which hosts have these images.
+    pub(super) async fn observe_exact(
+        &self,
+        exact: Vec<ImageName>,
+        observed: &mut Observation,
+    ) -> Result<(), EngineError> {
         let mut hosts = Vec::from_iter(self.pool.engines.hosts.values());
         hosts.retain(|host| !exact.is_empty() && observed.images.contains_key(&host.name));
         for (host, found) in hosts

@@ -7,6 +7,7 @@ use crate::error::DeployError;
 use crate::lock::held::Held;
 use crate::state::format;
 use crate::state::revisions::{KEPT, Revisions};
+use hoist_base::git::Commit;
 use hoist_compose::Service;
 use hoist_engine::Observation;
 use hoist_engine::error::{Logged, cause_chain};
@@ -68,6 +69,14 @@ impl Session {
         let unmarked = self.project.encrypted.values.difference(&last.decrypted);
         self.promoted_now(observed).is_none_or(|now| now == last.promoted)
             && !encrypted::among(unmarked, &last.applied.project).is_ok_and(|found| !found.is_empty())
+    }
+
+    /// Returns [`Observation::later_commit`].
+    pub(super) fn later_commit(&self, last: Option<&Revision>) -> Option<Commit> {
+        let (deployed, running) = (self.project.commit.as_ref()?, last?.commit.as_ref()?);
+        deployed
+            .precedes(running, &self.project.directory)
+            .then(|| running.clone())
     }
 
     /// Returns the services that run with another definition than the last revision has.
@@ -165,6 +174,11 @@ impl Session {
             command: command.to_owned(),
             files: project.files.iter().map(|file| file.display().to_string()).collect(),
             directory: project.directory.display().to_string(),
+            commit: if taken.is_empty() {
+                revision::commit_of(&applied, &all)
+            } else {
+                project.commit.clone()
+            },
             changed,
             promoted: self
                 .promoted_now(observed)

@@ -2,13 +2,11 @@
 
 use super::Session;
 use crate::builders::deployed;
-use crate::builders::inputs;
-use crate::state::built_from;
-use hoist_compose::Service;
-use hoist_engine::error::Logged;
+use crate::builders::sources::ExistingBuilds;
+use hoist_engine::EngineError;
 use hoist_engine::observation::ObservedService;
 use hoist_engine::{ImageName, Observation, labels};
-use hoist_plan::operations::revision::Applied;
+use hoist_plan::operations::revision::{self, Applied};
 use hoist_plan::resources::images;
 use hoist_plan::{Intent, Note, Plan};
 
@@ -20,8 +18,9 @@ impl Session {
     /// the present inputs.
     pub(super) async fn foresee_builds(&self, intent: &Intent, observed: &mut Observation) {
         let builder = self.builder.as_ref().map(|builder| builder.name.as_str());
+        observed.outdated_builds = self.existing_builds(observed).outdated(intent).await;
         for service in images::to_build(&self.project, observed, builder, intent.images()) {
-            if self.is_current(service, observed).await == Some(true) {
+            if self.existing_builds(observed).is_current(service).await == Some(true) {
                 continue;
             }
             let image = images::name(&self.project, service);
@@ -33,45 +32,39 @@ impl Session {
         }
     }
 
-    /// Returns whether the image of a service has the present inputs of its build, if that is known.
-    async fn is_current(&self, service: &Service, observed: &Observation) -> Option<bool> {
-        let (name, id) = self.built(service, observed)?;
-        built_from::is_current(&self.operator, &name, id, &inputs::settings(&self.project, service)?).await
+    fn existing_builds<'a>(&'a self, observed: &'a Observation) -> ExistingBuilds<'a> {
+        ExistingBuilds {
+            project: &self.project,
+            operator: &self.operator,
+            builders: &self.builders,
+            observed,
+            here: self.builder.as_ref().map(|builder| builder.name.as_str()),
+        }
     }
 
-    /// Returns the name and the id that the image of a service has on its builder.
-    fn built<'a>(&'a self, service: &Service, observed: &'a Observation) -> Option<(ImageName, &'a str)> {
-        let image = images::name(&self.project, service);
-        match self.builders.of(&image).and_then(|builds| builds.parts.first()) {
-            Some(part) => Some((part.name.clone(), &part.built.as_ref()?.id)),
-            None => {
-                let found = images::at_builder(observed, Some(&self.builder.as_ref()?.name), &image)?;
-                Some((image, &found.id))
+    /// Adds [`Observation::kept_builds`]. An outdated image of this machine may be older than the one that runs.
+    pub(super) async fn observe_kept_builds(&self, observed: &mut Observation) -> Result<(), EngineError> {
+        let must_not_build = self.intent.as_ref().is_some_and(|intent| intent.images().no_build);
+        if !must_not_build || !observed.target().is_cluster() {
+            return Ok(());
+        }
+        for (name, applied) in revision::running(observed) {
+            let (Some(service), Some(exact)) = (self.project.services.get(&name), applied.image) else {
+                continue;
+            };
+            let image = images::name(&self.project, service);
+            let is_renamed = observed
+                .service(&name)
+                .is_some_and(|found| !images::has_name(found, &image));
+            if !is_renamed
+                && !observed.promoted.contains_key(&image)
+                && self.existing_builds(observed).is_current(service).await == Some(false)
+            {
+                observed.kept_builds.insert(image, ImageName::parse(&exact));
             }
         }
-    }
-
-    /// Returns whether an image exists, and nothing tells which sources it has: another program has built it, or
-    /// Hoist with another state directory.
-    async fn is_of_unknown_sources(&self, service: &Service, observed: &Observation) -> bool {
-        let Some((name, id)) = self.built(service, observed) else {
-            return false;
-        };
-        let has_sources = service.build.as_ref().is_some_and(|build| build.context.is_dir());
-        if !has_sources || service.pull_policy.is_some() || built_from::is_own(&self.operator, &name, id) {
-            return false;
-        }
-        let alias = observed.builds.get(&images::name(&self.project, service));
-        let alias = alias.and_then(|build| build.exact.as_ref()).map(ImageName::as_str);
-        let is_deployed = async {
-            let (last, sources) = self.revisions().last_with_sources().await.logged()??;
-            let builds = deployed::builds(&self.project, &last.applied)?;
-            builds
-                .iter()
-                .find(|one| one.exact == id || Some(one.exact.as_str()) == alias)?;
-            Some(deployed::sources_digest(&self.project, &self.operator, &builds).await? == sources)
-        };
-        is_deployed.await != Some(true)
+        let exact = observed.kept_builds.values().cloned().collect();
+        self.observe_exact(exact, observed).await
     }
 
     /// Returns [`labels::REVISION_SOURCES`] for a new revision. Unless this machine has built what runs
@@ -87,7 +80,7 @@ impl Session {
                     return None;
                 }
                 let built = images::local_image_id(observed, Some(&builder.name), one.service, &image)?;
-                (built == one.exact && self.is_current(one.service, observed).await?).then_some(())?;
+                (built == one.exact && self.existing_builds(observed).is_current(one.service).await?).then_some(())?;
             }
             deployed::sources_digest(&self.project, &self.operator, &builds).await
         };
@@ -119,13 +112,19 @@ impl Session {
                 let may_surprise =
                     self.promotion.is_none() && (service.build.is_some() || service.pull_policy.is_some());
                 may_surprise.then(|| format!("image `{image}` stays as it was promoted"))
+            } else if observed.kept_builds.contains_key(&image) {
+                Some(format!(
+                    "image `{image}` stays as it runs, although its sources have changed"
+                ))
             } else if service.build.is_some() {
-                let age = if is_built || options.no_build {
+                // A pool gets a new build instead.
+                let existing = self.existing_builds(observed);
+                let age = if is_built || options.no_build || !project.hosts.is_empty() {
                     None
                 } else {
-                    match self.is_current(service, observed).await {
+                    match existing.is_current(service).await {
                         Some(is_current) => (!is_current).then_some("is older than its build context"),
-                        None => (self.is_of_unknown_sources(service, observed).await)
+                        None => (existing.is_of_unknown_sources(service))
                             .then_some("may be older than its build context, since Hoist has no record of its build"),
                     }
                 };

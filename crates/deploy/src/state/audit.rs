@@ -62,6 +62,7 @@ pub(crate) async fn recorded_if_changing<T>(
         changes: false,
         started: false,
         of_preview: false,
+        commit: None,
         chain: None,
         tunnels: Vec::new(),
     });
@@ -93,6 +94,7 @@ pub(crate) async fn record_access(project: &Project, operator: &Operator, engine
         changes: true,
         started: false,
         of_preview: project.environment.preview.is_some(),
+        commit: None,
         chain: manager.map(|manager| AuditChain::new(manager, &operator.state, pool)),
         tunnels: Vec::new(),
     };
@@ -109,13 +111,20 @@ pub(crate) async fn begin(operator: &Operator) {
 
 /// Keeps the controller from announcing the running command.
 pub(crate) async fn mark_as_preview(operator: &Operator) {
-    operator
-        .audit
-        .0
-        .lock()
-        .await
-        .iter_mut()
-        .for_each(|command| command.of_preview = true);
+    if let Some(command) = &mut *operator.audit.0.lock().await {
+        command.of_preview = true;
+    }
+}
+
+/// Notes what the running command deploys. The controller announces its commit, and no preview.
+pub(crate) async fn describe(operator: &Operator, project: &Project) {
+    if let Some(command) = &mut *operator.audit.0.lock().await {
+        command.of_preview |= project.environment.preview.is_some();
+        // A command that goes back after a failure is still about the commit that has failed.
+        if command.commit.is_none() {
+            command.commit = project.commit.as_ref().map(ToString::to_string);
+        }
+    }
 }
 
 /// Returns the text of the running command, such as `hosts up`.
@@ -171,6 +180,7 @@ impl AuditedCommand {
             result: result.to_owned(),
             reason,
             of_preview: self.of_preview,
+            commit: self.commit.clone(),
             ..AuditRecord::default()
         };
         let limit = if operator.interrupt.is_cancelled() {

@@ -40,6 +40,12 @@ pub(crate) fn is_own(operator: &Operator, image: &ImageName, id: &str) -> bool {
     json_file::read::<Record>(&path(operator, image)).is_some_and(|record| record.id == id)
 }
 
+/// Returns whether this machine has built `other` after `image`.
+pub(crate) fn precedes(operator: &Operator, image: &ImageName, other: &ImageName) -> bool {
+    let time = |name| std::fs::metadata(path(operator, name)).and_then(|file| file.modified());
+    matches!((time(image), time(other)), (Ok(first), Ok(second)) if first < second)
+}
+
 /// Remembers that the hosts have needed an image for another platform than that of this machine.
 pub(crate) fn mark_foreign(operator: &Operator, image: &ImageName) {
     if let Err(error) = json_file::write(&path(operator, image).with_extension("foreign"), &()) {

@@ -34,6 +34,7 @@ pub fn of_up(options: &UpOptions) -> String {
         ("--no-start", options.no_start),
         ("--renew-anon-volumes", options.renew_volumes),
         ("--recreate-volumes", options.recreate_volumes),
+        ("--older-commit", options.older_commit),
         ("--remove-orphans", options.remove_orphans),
         ("--replace-hosts", options.replace_hosts),
         ("--all-at-once", options.all_at_once),

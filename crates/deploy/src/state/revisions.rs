@@ -5,6 +5,7 @@
 
 mod failed;
 mod load;
+pub(crate) mod restorable;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
@@ -348,6 +349,7 @@ mod tests {
 
     fn revision(number: u64) -> Revision {
         Revision {
+            commit: None,
             number,
             at: "2026-05-04T10:11:12Z".to_owned(),
             user: "ann".to_owned(),
@@ -385,6 +387,7 @@ mod tests {
         revisions.remove(|number| number < 10).await.unwrap();
         assert_eq!(revisions.all().await.unwrap(), [revision(10), revision(11)]);
         let failed = |number: u64| FailedChange {
+            goes_back: None,
             at: format!("2026-05-04T10:11:{number:02}Z"),
             user: "ann".to_owned(),
             machine: "laptop".to_owned(),

@@ -16,22 +16,17 @@ use hoist_engine::{Engine, EngineError, Engines, ImageName};
 use hoist_plan::resources::images;
 use hoist_plan::{Action, Plan, Reason, Step, order};
 
-/// Returns the services whose images the Dockerfile of a service may use.
-fn possible_bases(service: &Service) -> Vec<&str> {
-    [images::context_services(service), order::dependencies(service)].concat()
-}
-
 fn steps(project: &Project, services: &[&Service]) -> Vec<Step> {
     let names: Vec<&str> = services.iter().map(|service| service.name.as_str()).collect();
     let mut steps: IndexMap<ImageName, Step> = IndexMap::new();
-    let ordered = order::reachable(project, &names, &possible_bases);
+    let ordered = order::reachable(project, &names, &images::possible_bases);
     // Additional contexts come first even if `depends_on` has the opposite order.
     let ordered: Vec<&str> = ordered.iter().map(|service| service.name.as_str()).collect();
     for service in order::reachable(project, &ordered, &images::context_services) {
         if !names.contains(&service.name.as_str()) {
             continue;
         }
-        let bases = order::reachable(project, &[service.name.as_str()], &possible_bases);
+        let bases = order::reachable(project, &[service.name.as_str()], &images::possible_bases);
         let after = bases
             .iter()
             .filter_map(|base| steps.get_index_of(&images::name(project, base)))

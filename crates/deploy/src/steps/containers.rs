@@ -11,6 +11,7 @@ use crate::error::StepError;
 use crate::event::{ContainerProgress, ServiceProgress};
 use crate::step_context::StepContext;
 use crate::step_context::container_watch::POLL_INTERVAL;
+use crate::step_context::started::NewReplicas;
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{ObservedContainer, SetAside};
 use hoist_engine::{Engine, EngineError, labels, models};
@@ -56,7 +57,15 @@ pub(crate) async fn create(context: &StepContext, planned: &ContainerPlan) -> Re
     let limited = Box::pin(super::log_limits::of_container(context, planned.clone())).await?;
     let id = create_unstarted(context, engine, &limited, &planned.name, None).await?;
     report_progress(ContainerProgress::Created);
-    start_and_wait(context, engine, &planned.service, &id, planned.must_be).await
+    start_new(context, engine, planned, &id).await
+}
+
+async fn start_new(context: &StepContext, engine: &Engine, planned: &ContainerPlan, id: &str) -> Result<(), StepError> {
+    start_and_wait(context, engine, &planned.service, id, planned.must_be).await?;
+    if planned.must_be == Readiness::Running {
+        context.started.add_replicas(&planned.service, NewReplicas::from_now());
+    }
+    Ok(())
 }
 
 /// Replaces a container with a new one, which is created before the old one stops.
@@ -113,7 +122,7 @@ pub(crate) async fn replace(
         engine.rename_container(&id, &planned.name).await?;
     }
     report_progress(ContainerProgress::Recreated);
-    start_and_wait(context, engine, &planned.service, &id, planned.must_be).await?;
+    start_new(context, engine, planned, &id).await?;
     Ok(StartedContainer {
         host: planned.host.clone(),
         id,
@@ -395,6 +404,8 @@ async fn start_and_wait(
     let limited =
         must_be == Readiness::Completed && policy.is_some_and(|policy| policy.maximum_retry_count.unwrap_or(0) > 0);
     let started = Instant::now();
+    // The number of restarts, and since when it is that.
+    let mut last_start = (0, started);
     let mut told = None;
     let mut changes = None;
     loop {
@@ -423,7 +434,12 @@ async fn start_and_wait(
         }
         let running = state.running == Some(true) && state.restarting != Some(true);
         let healthy = health.as_deref() == Some("healthy");
-        let settled = health.is_none() && started.elapsed() >= SETTLE && restarts == 0;
+        if !running || restarts != last_start.0 {
+            last_start = (restarts, Instant::now());
+        }
+        // On a pool, a container that has failed once still has to live for some seconds afterwards.
+        let may_settle = restarts == 0 || context.engines.manager.is_some();
+        let settled = health.is_none() && last_start.1.elapsed() >= SETTLE && may_settle;
         if must_be == Readiness::Running && running && (healthy || settled) {
             context.report_progress(service, ServiceProgress::Running { replicas: 1, healthy });
             report_progress(ContainerProgress::Healthy);

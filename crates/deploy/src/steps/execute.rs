@@ -6,9 +6,9 @@
 
 use std::collections::BTreeSet;
 
-use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
 use tokio_util::sync::CancellationToken;
 use tracing::Instrument;
 
@@ -102,6 +102,8 @@ pub(crate) fn run<'a>(_: &Held, plan: &'a Plan, context: &'a StepContext) -> Box
         let mut running = FuturesUnordered::new();
         // One entry for each step that counts towards the limit.
         let mut working = FuturesUnordered::new();
+        // The steps whose trial replica may still pass, and those whose has.
+        let (mut trials, mut tried) = (FuturesUnordered::new(), BTreeSet::new());
         report_waiting_services(plan, context);
         loop {
             let lacks_input = |index: usize, lost: &BTreeSet<usize>| {
@@ -128,10 +130,11 @@ pub(crate) fn run<'a>(_: &Held, plan: &'a Plan, context: &'a StepContext) -> Box
                 .iter()
                 .copied()
                 .filter(|index| {
-                    plan.steps[*index]
-                        .after
-                        .iter()
-                        .all(|before| done.contains(before) || lost.contains(before))
+                    plan.steps[*index].after.iter().all(|before| {
+                        done.contains(before)
+                            || lost.contains(before)
+                            || tried.contains(before) && plan.waits_only_for_trial(*index, *before)
+                    })
                 })
                 .take(context.parallel.saturating_sub(working.len()))
                 .collect();
@@ -142,6 +145,8 @@ pub(crate) fn run<'a>(_: &Held, plan: &'a Plan, context: &'a StepContext) -> Box
                     let (step, mut context) = (plan.steps[index].clone(), context.clone());
                     context.working = CancellationToken::new();
                     working.push(context.working.clone().cancelled_owned());
+                    context.trial_passed = CancellationToken::new();
+                    trials.push(context.trial_passed.clone().cancelled_owned().map(move |()| index));
                     let until_the_end = context.working.clone().drop_guard();
                     let name = match &step.action {
                         Action::PreStart { hook } => format!("service `{}`: pre_start[{}]", hook.service, hook.index),
@@ -158,6 +163,10 @@ pub(crate) fn run<'a>(_: &Held, plan: &'a Plan, context: &'a StepContext) -> Box
             let (index, outcome) = tokio::select! {
                 biased;
                 Some(()) = working.next() => continue,
+                Some(index) = trials.next(), if !running.is_empty() => {
+                    tried.insert(index);
+                    continue;
+                }
                 Some(ended) = running.next() => ended,
                 else => break,
             };
@@ -330,6 +339,10 @@ async fn carry_out(Step { action, reason, .. }: Step, context: &StepContext) -> 
                 },
             )
             .await
+        }
+        Action::EnableRestarts { host, id, .. } => {
+            let policy = hoist_engine::models::RestartPolicyNameEnum::UNLESS_STOPPED;
+            Ok(context.engine(&host)?.set_restart_policy(&id, policy).await?)
         }
         Action::RemoveContainer {
             service,

@@ -40,7 +40,8 @@ pub(crate) async fn post_start(
 ) -> Result<(), StepError> {
     let id = container.id.as_deref().unwrap_or_default();
     for command in commands(context, container, |service| &service.post_start).await {
-        let failure = match run(context, engine, id, &command).await {
+        context.started.add_hook(service, "post_start");
+        let failure = match run(context, engine, id, (service, "post_start"), &command).await {
             Ok(()) => continue,
             Err(failure) => failure,
         };
@@ -74,7 +75,7 @@ pub(crate) async fn post_start_one_off(
 ) -> Result<(), StepError> {
     let defined = context.project.services.get(service);
     for hook in defined.into_iter().flat_map(|service| &service.post_start) {
-        let Err(failure) = run(context, engine, id, &hook_command(hook)).await else {
+        let Err(failure) = run(context, engine, id, (service, "post_start"), &hook_command(hook)).await else {
             continue;
         };
         // The engine reports a container's exit later than the exit of its hook, so wait briefly.
@@ -110,16 +111,16 @@ pub(crate) async fn pre_stop(context: &StepContext, engine: &Engine, id: &str) -
     if container.state.as_ref().and_then(|state| state.running) != Some(true) {
         return Ok(());
     }
+    let own = container.config.as_ref().and_then(|config| config.labels.as_ref());
+    let service = own.and_then(|own| own.get(labels::SERVICE)).map_or(id, String::as_str);
     for command in commands(context, &container, |service| &service.pre_stop).await {
-        match run(context, engine, id, &command).await {
+        match run(context, engine, id, (service, "pre_stop"), &command).await {
             Ok(()) => {}
             Err(HookFailure::Interrupted) => return Err(StepError::Interrupted),
             // The container has stopped in the meantime.
             Err(HookFailure::Engine(error)) if error.is_not_found() || error.is_conflict() => return Ok(()),
             Err(HookFailure::Engine(error)) => return Err(error.into()),
             Err(HookFailure::Ended { reason, output }) => {
-                let own = container.config.as_ref().and_then(|config| config.labels.as_ref());
-                let service = own.and_then(|own| own.get(labels::SERVICE)).map_or(id, String::as_str);
                 let mut failed = context.failed_hooks.lock();
                 failed.push(format!("{service} {reason}"));
                 let name = container.name.as_deref().unwrap_or(id).trim_start_matches('/');
@@ -160,6 +161,7 @@ async fn run(
     context: &StepContext,
     engine: &Engine,
     container: &str,
+    (service, hook): (&str, &str),
     command: &models::ExecConfig,
 ) -> Result<(), HookFailure> {
     let shown = command.cmd.clone().unwrap_or_default().join(" ");
@@ -172,6 +174,10 @@ async fn run(
         .unless_interrupted(tokio::time::timeout(context.timeout, running))
         .await
         .map_err(|_| HookFailure::Interrupted)?;
+    // On one engine, an attached `up` shows it as Docker Compose does.
+    if context.engines.manager.is_some() {
+        super::hook_output::report(context, service, hook, String::from_utf8_lossy(&output).lines());
+    }
     let reason = match ended {
         Ok(Ok(0)) => return Ok(()),
         Ok(Ok(code)) => format!("hook exited with status {code}: `{shown}`"),

@@ -31,6 +31,9 @@ use hoist_engine::{Engine, EngineError, ImageName, labels};
 use hoist_plan::resources::{images, own_names, platforms};
 use hoist_plan::swarm::runtime::{self, Runtime};
 
+/// The time after which a build shows its steps.
+const SLOW_BUILD: std::time::Duration = std::time::Duration::from_secs(20);
+
 /// Builds the image of a service on the operator's engine.
 pub(crate) async fn build(context: &StepContext, image: &ImageName, service: &str) -> Result<(), StepError> {
     let Some(service) = context.project.services.get(service) else {
@@ -69,7 +72,14 @@ pub(crate) async fn build(context: &StepContext, image: &ImageName, service: &st
             .build_service_image(image.as_str(), &build, &inputs, report)
             .await
     };
-    context.unless_interrupted(building).await??;
+    let mut building = std::pin::pin!(context.unless_interrupted(building));
+    match tokio::time::timeout(SLOW_BUILD, &mut building).await {
+        Ok(outcome) => outcome??,
+        Err(_) => {
+            report_progress(ImageProgress::Building { line: String::new() });
+            building.await??
+        }
+    };
     if let (Ok(Some(inputs)), Some(built)) = (inputs.await, builder.image(image.as_str()).await?) {
         built_from::store(&context.operator, image, built.id, inputs);
     }

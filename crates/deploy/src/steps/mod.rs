@@ -12,6 +12,7 @@ pub(crate) mod dependencies;
 pub(crate) mod dns_records;
 mod endpoints;
 pub mod execute;
+mod hook_output;
 pub(crate) mod hooks;
 pub(crate) mod host_paths;
 pub mod images;

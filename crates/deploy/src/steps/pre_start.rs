@@ -6,7 +6,7 @@
 use tokio::time::Instant;
 
 use super::images::from_hosts;
-use super::{container_files, containers, networks, services, trial};
+use super::{container_files, containers, hook_output, networks, services, trial};
 use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
@@ -26,11 +26,12 @@ pub(super) async fn run(context: &StepContext, hook: &HookPlan) -> Result<(), St
     if let Some(image) = &hook.image {
         provide(context, hook, image).await?;
     }
-    let running = format!("`pre_start[{}]` is running", hook.index);
+    let name = format!("pre_start[{}]", hook.index);
+    context.started.add_hook(&hook.service, &name);
     context.report_progress(&hook.service, ServiceProgress::PreStart { index: hook.index });
     let failure = match &hook.runtime {
-        HookRuntime::Service(planned) => as_service(context, planned, &running).await?,
-        HookRuntime::Container(planned) => as_container(context, planned, &running).await?,
+        HookRuntime::Service(planned) => as_service(context, planned, &name).await?,
+        HookRuntime::Container(planned) => as_container(context, planned, &name).await?,
     };
     failure.map_or(Ok(()), |(reason, log)| {
         Err(StepError::PreStartFailed {
@@ -68,22 +69,27 @@ async fn provide(context: &StepContext, hook: &HookPlan, image: &ImageName) -> R
 }
 
 /// A busy engine sometimes fails to mount secrets (moby/moby#48783). The hook has not run then, so it may start again.
-async fn as_service(context: &StepContext, planned: &ServicePlan, running: &str) -> Result<Failure, StepError> {
+async fn as_service(context: &StepContext, planned: &ServicePlan, name: &str) -> Result<Failure, StepError> {
     for _ in 1..MOST_STARTS {
-        match as_task(context, planned, running).await? {
+        match as_task(context, planned, name).await? {
             Some((reason, _)) if reason.starts_with("cannot start: unable to remount dir as readonly") => {}
             outcome => return Ok(outcome),
         }
     }
-    as_task(context, planned, running).await
+    as_task(context, planned, name).await
 }
 
-async fn as_task(context: &StepContext, planned: &ServicePlan, running: &str) -> Result<Failure, StepError> {
+async fn as_task(context: &StepContext, planned: &ServicePlan, name: &str) -> Result<Failure, StepError> {
     let service = planned.service.as_str();
     let id = trial::create(context, service, services::with_image(context, planned)).await?;
+    let (start, started) = tokio::sync::watch::channel(None);
     let ended = || async {
         let tasks = context.tasks.since(Instant::now()).await?;
-        Ok(match tasks.iter().find(|task| task.service_id == id) {
+        let task = tasks.iter().find(|task| task.service_id == id);
+        if task.is_some_and(|task| task.state >= TaskState::Running) {
+            start.send_replace(task.cloned());
+        }
+        Ok(match task {
             Some(task) if task.state == TaskState::Complete => Progress::Ready(None),
             Some(task) if task.state > TaskState::Running => Progress::Ready(Some((
                 why_replica_failed(context, task).await,
@@ -92,22 +98,35 @@ async fn as_task(context: &StepContext, planned: &ServicePlan, running: &str) ->
             Some(task) if task.desired_state > TaskState::Running => {
                 Progress::Ready(Some(("it was stopped, or its host was lost".to_owned(), Vec::new())))
             }
-            Some(task) if task.state == TaskState::Running => Progress::Pending(running.to_owned()),
+            Some(task) if task.state == TaskState::Running => Progress::Pending(format!("`{name}` is running")),
             _ => Progress::Pending("`pre_start` waits for a host or its image".to_owned()),
         })
     };
-    let failure = context.wait_for(service, ended).await?;
+    let following = async {
+        let mut started = started;
+        let task = started
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|task| task.clone());
+        if let Some(task) = task
+            && let (Some(engine), Some(container)) = (context.engine_of_task(&task).await, &task.container_id)
+        {
+            hook_output::follow(context, service, name, engine, container).await;
+        }
+    };
+    let failure = hook_output::during(context.wait_for(service, ended), following).await?;
     trial::remove(context, service, &id).await?;
     Ok(failure)
 }
 
-async fn as_container(context: &StepContext, planned: &ContainerPlan, running: &str) -> Result<Failure, StepError> {
+async fn as_container(context: &StepContext, planned: &ContainerPlan, name: &str) -> Result<Failure, StepError> {
     let engine = context.engine(&planned.host)?;
     let id = containers::create_unstarted(context, engine, planned, &planned.name, None).await?;
     let ended = || async {
         let state = engine.inspect_container(&id).await?.state.unwrap_or_default();
         Ok(match state.exit_code.filter(|_| containers::has_ended(&state)) {
-            None => Progress::Pending(running.to_owned()),
+            None => Progress::Pending(format!("`{name}` is running")),
             Some(0) => Progress::Ready(None),
             Some(code) => Progress::Ready(Some((
                 format!("exited with code {code}"),
@@ -116,7 +135,10 @@ async fn as_container(context: &StepContext, planned: &ContainerPlan, running: &
         })
     };
     let failure = match networks::start_container(&context.engines, engine, &id).await {
-        Ok(()) => context.wait_for(&planned.service, ended).await?,
+        Ok(()) => {
+            let following = hook_output::follow(context, &planned.service, name, engine, &id);
+            hook_output::during(context.wait_for(&planned.service, ended), following).await?
+        }
         Err(EngineError::Call { message, .. }) => Some((failure_log::start_failure(&message).to_owned(), Vec::new())),
         Err(error) => return Err(error.into()),
     };

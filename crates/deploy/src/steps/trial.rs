@@ -5,6 +5,8 @@
 //! If it needs time until it answers, and no healthcheck tells Swarm so, a second one serves the
 //! routes during the update.
 
+use std::collections::BTreeSet;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -14,10 +16,10 @@ use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
 use crate::wait::condition::{at_most, none_stopping};
-use crate::wait::failure_log;
 use crate::wait::failure_reason::{UNHEALTHY, replica_ended, why_replica_failed};
 use crate::wait::routers;
 use crate::wait::routes::{self, RouteWatch};
+use crate::wait::{failure_log, lifetime};
 use hoist_engine::error::unless_missing;
 use hoist_engine::observation::{ObservedTask, TaskState};
 use hoist_engine::{Progress, labels, models};
@@ -30,7 +32,7 @@ const PENDING_LIMIT: Duration = Duration::from_secs(10);
 
 const KEPT: &str = "the previous version keeps running";
 
-#[derive(PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 enum Verdict {
     Passed,
     PassedLate,
@@ -64,22 +66,30 @@ pub(super) async fn update(
     let service = planned.service.as_str();
     if !planned.force && !comparison::replaces_replicas(&reason.differences) {
         if current.labels.get(labels::INGRESS) != routes {
-            let passed = routes::until_all_pass(context, service, id, &planned.spec).await;
+            let passed = routes::until_all_pass(context, service, id, &planned.spec, &BTreeSet::new()).await;
             passed.map_err(|error| error.and("its former routes stay"))?;
         }
         return services::update(context, planned, id).await;
     }
+    let pages = &RouteWatch::new(context, service, id, &planned.spec)
+        .pages_of(&current)
+        .await?;
     if !trial::is_possible(&context.project, planned) {
-        return services::update(context, planned, id).await;
+        return update_untried(context, planned, id, pages).await;
     }
     context.report_progress(service, ServiceProgress::Updating);
     let first = start(context, planned, false).await?;
-    let (verdict, capacity) = tokio::join!(judge(context, planned, &first), release::capacity(context, planned, id));
+    let judging = judge(context, planned, &first, pages, lifetime::period(context, service));
+    let (verdict, capacity) = tokio::join!(judging, release::capacity(context, planned, id));
     let rest = async {
-        match verdict? {
-            Verdict::NotStarted => services::update(context, planned, id).await,
-            verdict => Box::pin(replace(context, planned, id, verdict, capacity, reason)).await,
+        let verdict = verdict?;
+        if verdict == Verdict::NotStarted {
+            return update_untried(context, planned, id, pages).await;
         }
+        context.trial_passed.cancel();
+        Box::pin(replace(context, planned, id, verdict, capacity, reason, pages)).await?;
+        context.started.has_lived(service);
+        Ok(())
     };
     let (removed, updated) = tokio::join!(context.manager()?.remove_service(&first), rest);
     let ended = async {
@@ -92,6 +102,19 @@ pub(super) async fn update(
     };
     let ended = ended.await;
     updated.and(ended)
+}
+
+async fn update_untried(
+    context: &StepContext,
+    planned: &ServicePlan,
+    id: &str,
+    pages: &BTreeSet<usize>,
+) -> Result<(), StepError> {
+    services::update(context, planned, id).await?;
+    if pages.is_empty() {
+        return Ok(());
+    }
+    routes::until_all_pass(context, &planned.service, id, &planned.spec, pages).await
 }
 
 fn changes(reason: &Reason, key: &str) -> bool {
@@ -111,13 +134,14 @@ async fn replace(
     verdict: Verdict,
     capacity: Capacity,
     reason: &Reason,
+    pages: &BTreeSet<usize>,
 ) -> Result<(), StepError> {
     let may_leave = may_leave(capacity, reason);
     let (service, mut planned) = (planned.service.as_str(), planned.clone());
     planned.release.leaves_old = planned.release.shares > 0;
     if verdict == Verdict::PassedLate {
         // Together, they would leave all requests to one replica.
-        update_behind_trial(context, &planned, id, may_leave).await?;
+        update_behind_trial(context, &planned, id, may_leave, pages).await?;
     } else {
         if planned.release.together
             && let Some(note) = capacity.pace(&mut planned)
@@ -128,7 +152,7 @@ async fn replace(
     }
     let (is_bypassed, ()) = tokio::try_join!(
         routers::until_bypassed(context, id, planned.spec.name.as_deref().unwrap_or_default()),
-        routes::until_all_pass(context, service, id, &planned.spec)
+        routes::until_all_pass(context, service, id, &planned.spec, pages)
     )?;
     if !is_bypassed {
         context.wait_for_tasks(service, none_stopping(id)).await?;
@@ -151,12 +175,13 @@ async fn update_behind_trial(
     planned: &ServicePlan,
     id: &str,
     may_leave: bool,
+    pages: &BTreeSet<usize>,
 ) -> Result<(), StepError> {
     let serving = start(context, planned, true).await?;
     let updated = async {
-        judge(context, planned, &serving).await?;
+        judge(context, planned, &serving, pages, Duration::ZERO).await?;
         services::update(context, planned, id).await?;
-        routes::until_all_pass(context, &planned.service, id, &planned.spec).await
+        routes::until_all_pass(context, &planned.service, id, &planned.spec, pages).await
     };
     match updated.await {
         Ok(()) if may_leave => Ok(unless_missing(context.manager()?.remove_service(&serving).await).map(drop)?),
@@ -194,10 +219,18 @@ pub(super) async fn remove(context: &StepContext, service: &str, trial: &str) ->
     context.wait_for_tasks(service, at_most(trial, 0)).await
 }
 
-/// Waits until a trial replica passes the checks of the routes.
-async fn judge(context: &StepContext, planned: &ServicePlan, trial: &str) -> Result<Verdict, StepError> {
+/// Waits until a trial replica passes the checks of the routes. Without a healthcheck, it must also live for
+/// `lifetime`.
+async fn judge(
+    context: &StepContext,
+    planned: &ServicePlan,
+    trial: &str,
+    pages: &BTreeSet<usize>,
+    lifetime: Duration,
+) -> Result<Verdict, StepError> {
     let (service, started) = (planned.service.as_str(), Instant::now());
-    let watch = RouteWatch::new(context, service, trial, &planned.spec);
+    let watch = RouteWatch::new(context, service, trial, &planned.spec).with_pages(pages);
+    let (running_since, answered) = (OnceLock::new(), OnceLock::new());
     let check = || async {
         let tasks = context.tasks.since(Instant::now()).await?;
         let Some(task) = tasks.iter().find(|task| task.service_id == trial) else {
@@ -231,13 +264,21 @@ async fn judge(context: &StepContext, planned: &ServicePlan, trial: &str) -> Res
             state if state < TaskState::Starting => {
                 Ok(Progress::Pending("the trial replica has not started".to_owned()))
             }
-            _ => Ok(match watch.check_replicas(&[task]).await? {
-                Progress::Ready(()) if watch.has_waited() && !task.health_checked => {
-                    Progress::Ready(Verdict::PassedLate)
+            _ => {
+                let running_since = running_since.get_or_init(Instant::now);
+                if answered.get().is_none()
+                    && let Progress::Pending(reason) = watch.check_replicas(&[task]).await?
+                {
+                    return Ok(Progress::Pending(reason));
                 }
-                Progress::Ready(()) => Progress::Ready(Verdict::Passed),
-                Progress::Pending(reason) => Progress::Pending(reason),
-            }),
+                let is_late = watch.has_waited() && !task.health_checked;
+                let verdict = *answered.get_or_init(|| if is_late { Verdict::PassedLate } else { Verdict::Passed });
+                if task.health_checked || running_since.elapsed() >= lifetime {
+                    Ok(Progress::Ready(verdict))
+                } else {
+                    Ok(Progress::Pending(String::new()))
+                }
+            }
         }
     };
     let verdict = context.wait_for(service, check).await;

@@ -16,6 +16,7 @@ use super::{blocked, old_replicas, swarm_update};
 use crate::error::StepError;
 use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
+use crate::step_context::started::NewReplicas;
 use hoist_engine::ImageName;
 use hoist_engine::error::Logged;
 use hoist_engine::observation::{ObservedTask, TaskState};
@@ -172,6 +173,15 @@ async fn until_up(
         if settled {
             if leaves_old {
                 old_replicas::note_late(context, service);
+            }
+            if planned.release.replaces && !checked {
+                let running = tasks.iter().filter(|task| task.service_id == id && keeps_running(task));
+                let new = NewReplicas {
+                    since: up_since.unwrap_or_else(Instant::now),
+                    tasks: running.cloned().collect(),
+                    are_successors: !old.is_empty(),
+                };
+                context.started.add_replicas(service, new);
             }
             context.report_progress(
                 service,

@@ -86,7 +86,7 @@ pub(crate) async fn of_container(context: &StepContext, engine: &Engine, contain
             }
         }
     }
-    let secrets = context.contents.secret_values();
+    let secrets = context.secret_values();
     lines.iter().map(|line| secrets.hide(line)).collect()
 }
 

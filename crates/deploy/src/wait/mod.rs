@@ -8,6 +8,7 @@ pub(crate) mod converge;
 pub(crate) mod failure_log;
 pub(crate) mod failure_reason;
 pub(crate) mod jobs;
+pub(crate) mod lifetime;
 pub(crate) mod old_replicas;
 pub mod published;
 pub(crate) mod routers;

@@ -30,7 +30,7 @@ pub(crate) fn port_conflict(words: &str) -> Option<&str> {
 /// One address of a published service.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PublishedAddress {
-    /// For example `http://10.0.0.1:8080`, `http://shop.example.org/cart` or `10.0.0.1:53/udp`.
+    /// For example `10.0.0.1:8080` or `10.0.0.1:53/udp`. Only a route has a scheme: `http://shop.example.org/cart`.
     pub url: String,
     /// The host's own address if the URL contains a name instead.
     pub at: Option<String>,
@@ -205,7 +205,7 @@ fn of_port(host: &str, port: u16, protocol: &str) -> PublishedAddress {
     let tcp = protocol == "tcp";
     PublishedAddress {
         url: match tcp {
-            true => format!("http://{shown}:{port}"),
+            true => format!("{shown}:{port}"),
             false => format!("{shown}:{port}/{protocol}"),
         },
         at: None,

@@ -1,6 +1,8 @@
 //! Waits until routes answer, by asking from inside the pool: a router runs
 //! `provision/ingress/ask.sh`.
 
+mod former_pages;
+
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -40,14 +42,18 @@ pub(crate) async fn until_served(
 }
 
 /// Waits until all running replicas of the service with this id pass the checks of the routes in
-/// `spec`.
+/// `spec`. `pages`: see [`RouteWatch::with_pages`].
 pub(crate) async fn until_all_pass(
     context: &StepContext,
     service: &str,
     id: &str,
     spec: &models::ServiceSpec,
+    pages: &BTreeSet<usize>,
 ) -> Result<(), StepError> {
-    RouteWatch::new(context, service, id, spec).wait(true).await
+    RouteWatch::new(context, service, id, spec)
+        .with_pages(pages)
+        .wait(true)
+        .await
 }
 
 /// A check that has failed.
@@ -74,6 +80,7 @@ pub(crate) struct RouteWatch<'a> {
     /// The Swarm service whose replicas are asked.
     id: &'a str,
     routes: Vec<ClaimedRoute>,
+    pages: BTreeSet<usize>,
     seen: Mutex<Seen>,
 }
 
@@ -84,8 +91,15 @@ impl<'a> RouteWatch<'a> {
             service,
             id,
             routes: ClaimedRoute::of_spec(spec),
+            pages: BTreeSet::new(),
             seen: Mutex::default(),
         }
+    }
+
+    /// Also asks for the paths of the routes at these positions, which [`Self::pages_of`] returns.
+    pub(crate) fn with_pages(mut self, pages: &BTreeSet<usize>) -> Self {
+        self.pages.clone_from(pages);
+        self
     }
 
     fn seen(&self) -> parking_lot::MutexGuard<'_, Seen> {
@@ -155,7 +169,12 @@ impl<'a> RouteWatch<'a> {
                         .failed("the routers are not in its network".to_owned(), None, true)
                         .await;
                 };
-                asked.push((index, Some(task), route.check(&address.to_string())));
+                let address = address.to_string();
+                let question = match route.page(&address) {
+                    Some(page) if self.pages.contains(&index) => page,
+                    _ => route.check(&address),
+                };
+                asked.push((index, Some(task), question));
             }
             asked.extend(asks_listeners.then(|| (index, None, route.request())));
         }

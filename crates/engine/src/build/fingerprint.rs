@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
 use super::context::{ContextPlan, is_remote, read_dockerfile};
-use hoist_compose::model::Build;
+use hoist_compose::model::{Build, NamedContext};
 
 /// Larger files count by their size and time, so that a check reads little.
 const LARGEST_READ: u64 = 1 << 20;
 
-/// Digests of the context, the Dockerfile, the arguments and the target of a build.
+/// Digests of the contexts, the Dockerfile, the arguments and the target of a build.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fingerprint {
     /// From the sizes and times of the files.
@@ -28,6 +28,11 @@ impl Fingerprint {
             quick: digest(build, false)?,
             exact: digest(build, true)?,
         })
+    }
+
+    /// Returns whether this machine can repeat a build: its context is a folder here, or remote.
+    pub fn has_sources(build: &Build) -> bool {
+        is_remote(&build.context) || build.context.is_dir()
     }
 
     /// Returns a digest that all checkouts of the same sources have, on any machine. `None` if the
@@ -101,6 +106,21 @@ fn digest(build: &Build, reads_contents: bool) -> Option<String> {
         Ok(())
     });
     visited.ok()?;
+    for (name, context) in &build.additional_contexts {
+        let inputs = match context {
+            NamedContext::Files(folder) => {
+                let of_folder = Build {
+                    context: folder.clone(),
+                    dockerfile_inline: Some(String::new()),
+                    ..Build::default()
+                };
+                digest(&of_folder, reads_contents)?
+            }
+            // The image of another service has a name for each platform.
+            NamedContext::Image(_) | NamedContext::Service(_) | NamedContext::Layout(_) => String::new(),
+        };
+        all.update(format!("\0{name}\0{inputs}"));
+    }
     Some(hex::encode(all.finalize()))
 }
 

@@ -125,6 +125,11 @@ pub fn file_of(name: &str) -> String {
     format!("auto/{}.pem", digest(name))
 }
 
+/// Returns the variable that a router has once it has a CA's certificate for a name.
+pub fn variable_of(name: &str) -> String {
+    format!("CERTIFIED_{}", digest(name))
+}
+
 /// Returns the name of the secret for the result of an order, or else for the placeholder.
 pub fn secret_of(name: &str, order: Option<&str>) -> String {
     format!(
@@ -148,14 +153,21 @@ impl Certificate {
     /// Does the same for any name that it covers.
     pub fn mount_for(&self, name: &str, routers: &mut ServiceSpec) -> bool {
         let file = Some(file_of(name));
-        let containers = routers
+        let Some(container) = routers
             .task_template
-            .iter_mut()
-            .flat_map(|task| &mut task.container_spec);
-        let mut references = containers.flat_map(|container| &mut container.secrets).flatten();
+            .as_mut()
+            .and_then(|task| task.container_spec.as_mut())
+        else {
+            return false;
+        };
+        let mut references = container.secrets.iter_mut().flatten();
         let Some(reference) = references.find(|one| one.file.as_ref().is_some_and(|own| own.name == file)) else {
             return false;
         };
+        let certified = format!("{}=1", variable_of(name));
+        if self.directory.is_some() && !container.env.iter().flatten().any(|entry| *entry == certified) {
+            container.env.get_or_insert_default().push(certified);
+        }
         reference.secret_name = Some(self.secret.clone());
         reference.secret_id.replace(self.id.clone()).as_ref() != Some(&self.id)
     }

@@ -169,6 +169,8 @@ pub const SYSTEM: &str = "dev.hoist.system";
 pub const SYSTEM_INGRESS: &str = "ingress";
 /// The value of [`SYSTEM`] on all parts of the registry mirror.
 pub const SYSTEM_REGISTRY_MIRROR: &str = "registry-mirror";
+/// The value of [`SYSTEM`] on the service through which the controller sees the containers of all hosts.
+pub const SYSTEM_REPORTER: &str = "reporter";
 /// The value of [`SYSTEM`] on the controller and on the configs with its state.
 pub const SYSTEM_CONTROLLER: &str = "controller";
 /// On a secret or config of `tls: auto`: its description, as [`acme`](crate::acme) defines it.
@@ -218,6 +220,11 @@ pub const MOUNTED_FILES: &str = "dev.hoist.mounted-files";
 pub const ANSWERS_FOR: &str = "dev.hoist.answers-for";
 /// On the config that is a lock: the project, or [`LOCK_OF_POOL`].
 pub const LOCK: &str = "dev.hoist.lock";
+/// On the config of a command that waits for a lock: the value of [`LOCK`] that it waits for. It has the labels of
+/// a holder too.
+pub const LOCK_QUEUE: &str = "dev.hoist.lock.queue";
+/// On the same config: its position. The lowest number gets the lock next.
+pub const LOCK_QUEUE_NUMBER: &str = "dev.hoist.lock.queue.number";
 /// The value of [`LOCK`] for the lock of the pool's hosts. No project name begins with `_`.
 pub const LOCK_OF_POOL: &str = "_pool";
 /// On the same config: the user who holds the lock.

@@ -76,6 +76,13 @@ pub struct Observation {
     pub pulled: BTreeMap<ImageName, ImageName>,
     /// The exact images that come from another environment, by their name in the Compose file.
     pub promoted: BTreeMap<ImageName, ImageName>,
+    /// The exact images that run and stay, because the command must not build their changed sources. By their name
+    /// in the Compose file.
+    pub kept_builds: BTreeMap<ImageName, ImageName>,
+    /// The images whose builder has them, but not from the present sources.
+    pub outdated_builds: BTreeSet<ImageName>,
+    /// The commit that runs, if that of the project is one of its ancestors.
+    pub later_commit: Option<hoist_base::git::Commit>,
     /// The values of the last revision that come from encrypted files.
     pub decrypted: BTreeSet<String>,
     /// The images with `x-build` on a pool, by their name in the Compose file.

@@ -281,7 +281,9 @@ fn values(path: &str, old: Option<&Attribute>, new: Option<&Attribute>) -> Value
         (None, Some(new)) if new.is_item => Values::Added,
         (Some(old), None) if old.is_item => Values::Removed,
         _ if new.or(old).is_some_and(is_digest) => Values::Hidden,
-        _ if is_confidential(path, [old, new].into_iter().flatten().map(|side| &side.value)) => Values::Hidden,
+        _ if is_confidential(path, [old, new].into_iter().flatten().map(|side| &side.value)) => {
+            Values::hidden(old.is_some(), new.is_some())
+        }
         _ => Values::Changed {
             old: text(old),
             new: text(new),

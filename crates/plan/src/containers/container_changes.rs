@@ -14,7 +14,7 @@ use std::time::Duration;
 
 pub(crate) use self::provisions::provide_volume;
 use self::replica::ReplicaChange;
-use super::{container_spec, shared_host};
+use super::{container_spec, default_restarts, shared_host};
 use crate::operations::revision::Digests;
 use crate::placement::{PlacementFailure, ReplicaCount, Reservation};
 use crate::plan_builder::{PlanBuilder, StepId, readiness};
@@ -51,6 +51,9 @@ pub(crate) fn plan(builder: &mut PlanBuilder<'_>, service: &Service) -> Result<(
     let container = |number: u64, host: &str| {
         let mut planned =
             container_spec::container(builder.project(), service, number, host, must_be, digests, &standing);
+        if default_restarts::apply_to(builder.project(), service) {
+            default_restarts::add(&mut planned);
+        }
         if let Some(exact) = builder.exact_image(&service.name) {
             // Set after the digest, which uses the image name.
             planned.body.image = Some(exact.to_string());

@@ -2,5 +2,6 @@
 
 pub(crate) mod container_changes;
 pub(crate) mod container_spec;
+pub(crate) mod default_restarts;
 pub mod secret_folder;
 pub mod shared_host;

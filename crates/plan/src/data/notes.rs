@@ -151,8 +151,15 @@ fn note_hosts(builder: &mut PlanBuilder<'_>, service: &Service) {
             ));
         }
     }
+    // A new record means that the data has new hosts.
+    let is_standing = builder.details().data_records.is_empty();
     for message in messages {
-        builder.note(message, Some(format!("services.{name}.volumes")));
+        let path = Some(format!("services.{name}.volumes"));
+        if is_standing {
+            builder.standing_note(message, path);
+        } else {
+            builder.note(message, path);
+        }
     }
 }
 

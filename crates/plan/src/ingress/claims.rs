@@ -155,7 +155,7 @@ impl ClaimedRoute {
     }
 
     /// Returns whether both routes match the same requests.
-    pub(super) fn matches_same_requests(&self, other: &ClaimedRoute) -> bool {
+    pub fn matches_same_requests(&self, other: &ClaimedRoute) -> bool {
         (self.listen, &self.hosts, &self.path) == (other.listen, &other.hosts, &other.path)
     }
 

@@ -22,6 +22,9 @@ pub struct RouteOptions {
     /// Of a preview: the names of the certificates that serve its own, and those of all other previews.
     #[serde(skip_serializing_if = "is_default")]
     pub wildcards: BTreeSet<String>,
+    /// The names that had a route without TLS. It keeps serving HTTP until each of them has a certificate.
+    #[serde(skip_serializing_if = "is_default")]
+    pub formerly_plain: Vec<String>,
     #[serde(skip_serializing_if = "is_default")]
     pub controller_image: Option<String>,
     #[serde(skip_serializing_if = "is_default")]
@@ -101,6 +104,7 @@ impl RouteOptions {
             wildcards: covered.map(|name| wildcard_of(name)).collect(),
             controller_image: pool.controller_image.clone().filter(|_| issuer.is_some()),
             issuer,
+            formerly_plain: Vec::new(),
             grpc: own.grpc,
             redirect_from: own.redirect_from.clone(),
             hsts: own.hsts.map(|time| time.as_secs()),

@@ -18,6 +18,8 @@ pub struct Question {
     request: Option<(String, String)>,
     /// Whether a replica is asked directly, and not through a listener.
     is_check: bool,
+    /// The path is no `health`, so only a status of 5xx is a wrong answer.
+    is_page: bool,
 }
 
 /// A wrong answer.
@@ -37,7 +39,24 @@ impl ClaimedRoute {
             port: self.port,
             request: path.map(|path| (path, health_host(self).to_owned())),
             is_check: true,
+            is_page: false,
         }
+    }
+
+    /// Returns the request for the route's own path to a replica, for an HTTP route without `health`.
+    pub fn page(&self, address: &str) -> Option<Question> {
+        if self.protocol != RouteProtocol::Http || self.health.is_some() || self.options.grpc {
+            return None;
+        }
+        let path = match &self.path {
+            Some(path) if !self.options.strip_path => path.clone(),
+            _ => "/".to_owned(),
+        };
+        Some(Question {
+            request: Some((path, health_host(self).to_owned())),
+            is_page: true,
+            ..self.check(address)
+        })
     }
 
     /// Returns a client's request to the listeners. The script speaks no TLS, so it only connects to
@@ -56,6 +75,7 @@ impl ClaimedRoute {
             port: self.listen,
             request: is_plain.then(|| (path.unwrap_or(format!("{prefix}/")), host)),
             is_check: false,
+            is_page: false,
         }
     }
 }
@@ -123,13 +143,20 @@ impl Question {
             (_, Some((path, _)), true) => {
                 let (answer, may_be_starting) = match (status, answer) {
                     (Some(200..400), _) => return None,
+                    // A slow page, or one that is no HTTP, says nothing about the version.
+                    (Some(..500), _) | (None, Some("open" | "cut" | "no-route")) if self.is_page => return None,
                     (Some(status), _) => (format!("status {status}"), (502..=504).contains(&status)),
                     (None, Some("no-replica")) => ("status 503".to_owned(), true),
                     (None, Some("no-route")) => ("status 404".to_owned(), false),
                     (None, _) => ("no HTTP answer".to_owned(), true),
                 };
+                let unlike = if self.is_page {
+                    ", unlike the previous version"
+                } else {
+                    ""
+                };
                 (
-                    format!("`GET {path}` on port {port} of a replica gets {answer}"),
+                    format!("`GET {path}` on port {port} of a replica gets {answer}{unlike}"),
                     may_be_starting,
                 )
             }

@@ -2,7 +2,7 @@
 //!
 //! No file asks for that port, so it yields to every other use of it.
 
-use super::claims::{Claim, RouteProtocol};
+use super::claims::{Claim, ClaimedRoute, RouteProtocol};
 use hoist_compose::Project;
 use hoist_compose::model::Protocol;
 use hoist_engine::observation::ObservedIngress;
@@ -18,6 +18,25 @@ pub(super) fn are_possible(claims: &[Claim]) -> bool {
     let mut here = routes().filter(|route| route.listen == PORT);
     routes().any(|route| route.is_https())
         && here.all(|route| route.protocol == RouteProtocol::Http && !route.has_tls())
+}
+
+/// Makes the routes that get `tls: auto` keep serving HTTP until they have their certificates. `running`: the present
+/// routes of the service. A password is never asked for without TLS.
+pub(crate) fn keep_plain(claim: &mut Claim, running: &[ClaimedRoute]) {
+    for route in &mut claim.routes {
+        let options = &route.options;
+        if !route.is_https() || options.issuer.is_none() || options.users.is_some() || !options.wildcards.is_empty() {
+            continue;
+        }
+        let was_plain = |name: &&String| {
+            running.iter().filter(|former| former.path == route.path).any(|former| {
+                let is_plain = former.protocol == RouteProtocol::Http && !former.has_tls() && former.listen == PORT;
+                is_plain && (former.hosts.is_empty() || former.names().any(|other| other == *name))
+                    || former.options.formerly_plain.contains(name)
+            })
+        };
+        route.options.formerly_plain = route.names().filter(was_plain).cloned().collect();
+    }
 }
 
 /// Returns the Swarm service that publishes the port.

@@ -172,6 +172,7 @@ fn options(claim: &Claim, route: &ClaimedRoute) -> Value {
         redirect_from => options.redirect_from.clone(),
         name => route.hosts.first().map(String::as_str),
         https => route.is_https(),
+        awaited => (options.formerly_plain.iter().map(|name| hoist_engine::acme::variable_of(name))).collect::<Vec<_>>(),
         port => (route.listen != usual_port).then_some(route.listen),
         hsts => options.hsts,
         users => options.users.as_deref(),

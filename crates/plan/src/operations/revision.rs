@@ -9,9 +9,11 @@ mod difference;
 #[doc(hidden)]
 pub mod encrypted;
 mod failed;
+pub mod going_back;
 #[doc(hidden)]
 pub mod hooks;
 mod other_folder;
+mod present_secrets;
 mod prune;
 mod redaction;
 #[cfg(test)]
@@ -26,9 +28,10 @@ use serde_json::{Map, Value};
 pub use departed::deployed_by;
 pub use difference::{DiffSection, Side, ValueChange, differences};
 pub use failed::{FailedChange, FailedResult};
+pub use present_secrets::with_present_secrets;
 pub use prune::{Obsolete, obsolete};
 pub use redaction::Redaction;
-pub use unverified::{are_same, before_failure, changed_since, unrecorded, way_back, without_unverified};
+pub use unverified::{are_same, before_failure, changed_since, commit_of, unrecorded, way_back, without_unverified};
 
 use crate::digest;
 use crate::resources::{images, objects, own_names};
@@ -54,6 +57,9 @@ pub struct Revision {
     /// loaded from.
     pub files: Vec<String>,
     pub directory: String,
+    /// The commit of that folder. For promoted images, the one that they were built from.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<hoist_base::git::Commit>,
     /// The services that differ from the previous revision.
     pub changed: Vec<String>,
     /// The exact images that come from another environment, by their name in the file.

@@ -73,8 +73,8 @@ pub fn up(project: &Project, situation: Situation<'_>, intent: &Intent) -> Resul
     objects::remove_stale(&mut builder, &objects);
     let mut plan = builder.finish();
     if cluster.is_some() {
-        crate::pre_start::hold_back(&mut plan, project);
         crate::swarm::release::share_capacity(&mut plan, project, situation.observed);
+        crate::same_code::hold_back(&mut plan, project);
     }
     continuity::note_end(&mut plan, situation.observed);
     Ok(plan)
@@ -102,7 +102,14 @@ fn build_images(builder: &mut PlanBuilder<'_>, chosen: &[&Service]) {
     for service in images::to_build(project, situation.observed, situation.builder, options) {
         let image = images::name(project, service);
         if chosen.iter().any(|other| images::name(project, other) == image) {
-            builder.build_image(service, if options.build { "requested" } else { "not built yet" });
+            let reason = if options.build {
+                "requested"
+            } else if situation.observed.outdated_builds.contains(&image) {
+                "sources changed"
+            } else {
+                "not built yet"
+            };
+            builder.build_image(service, reason);
         }
     }
 }
@@ -229,7 +236,7 @@ fn on_cluster(
             "service `{}` publishes only the first port of its range: ranges need a single engine",
             service.name
         );
-        builder.note(message, Some(format!("services.{}.ports.{index}", service.name)));
+        builder.standing_note(message, Some(format!("services.{}.ports.{index}", service.name)));
     }
     match runtime {
         Runtime::Service => crate::swarm::service_changes::plan(builder, cluster, service, objects)?,
@@ -246,13 +253,13 @@ fn on_cluster(
                     "service `{}` runs as containers that Hoist places, because Swarm services do not support `{attribute}`",
                     service.name
                 );
-                builder.note(message, Some(format!("services.{}.{attribute}", service.name)));
+                builder.standing_note(message, Some(format!("services.{}.{attribute}", service.name)));
             } else if let Some(user) = user {
                 let message = format!(
                     "service `{}` runs as containers that Hoist places, because `{user}` shares its namespaces or volumes",
                     service.name
                 );
-                builder.note(message, Some(format!("services.{}", service.name)));
+                builder.standing_note(message, Some(format!("services.{}", service.name)));
             }
             container_changes::plan(builder, service)?;
         }

@@ -60,6 +60,11 @@ pub fn context_services(service: &Service) -> Vec<&str> {
         .collect()
 }
 
+/// Returns the services whose images the Dockerfile of a service may use.
+pub fn possible_bases(service: &Service) -> Vec<&str> {
+    [context_services(service), crate::order::dependencies(service)].concat()
+}
+
 /// Returns the services whose images must be built on the operator's engine, one service per image.
 pub fn to_build<'a>(
     project: &'a Project,
@@ -74,8 +79,10 @@ pub fn to_build<'a>(
         .filter(|service| service.build.is_some() && !options.no_build)
         .filter(|service| {
             let name = name(project, service);
-            let wanted =
-                options.build || options.policy_of(service) == PullPolicy::Build || !is_built(observed, builder, &name);
+            let wanted = options.build
+                || options.policy_of(service) == PullPolicy::Build
+                || !is_built(observed, builder, &name)
+                || observed.outdated_builds.contains(&name);
             wanted && !observed.promoted.contains_key(&name) && seen.insert(name)
         })
         .collect()

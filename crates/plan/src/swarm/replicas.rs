@@ -96,7 +96,10 @@ pub(crate) fn why_run_again(
 pub fn may_complete(project: &Project, service: &Service) -> bool {
     let always_runs = match &service.deploy.restart_policy {
         Some(policy) => policy.condition == Some(RestartCondition::Any),
-        None => matches!(service.restart, Some(Restart::Always | Restart::UnlessStopped)),
+        None => {
+            matches!(service.restart, Some(Restart::Always | Restart::UnlessStopped))
+                || crate::containers::default_restarts::apply_to(project, service)
+        }
     };
     crate::plan_builder::readiness(project, service) == Readiness::Completed || !(serves(service) || always_runs)
 }

@@ -201,6 +201,9 @@ pub fn deployments() -> Vec<Sample> {
             project: "shop".into(),
             known: lines(["db", "web"])
         },
+        NoCertificate {
+            names: lines(["shop.example.org"])
+        },
         AuditBroken {
             pool: "dev".into(),
             faults: lines(["record 7 is missing or was changed"])

@@ -157,7 +157,7 @@ impl Session {
             }
             Step::Rollback => {
                 let number = self.previous_revision().expect("the project has two revisions");
-                self.command(async |project, operator| history::roll_back_to(project, operator, number).await)
+                self.command(async |project, operator| history::roll_back_to(project, operator, number.into()).await)
                     .await?
             }
             Step::Drain => self.drain().await?,

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::Restoring;
-use crate::commands::history;
 use crate::commands::save_file::inventory::{self, NewNames, SavedObject, SavedProject, SavedSource, SavedVolume};
 use crate::commands::up::FromFile;
 use crate::error::DeployError;
@@ -64,7 +63,7 @@ impl<'a> RestoredProject<'a> {
     }
 
     pub(super) fn intent(&self) -> Intent {
-        history::intent_of(&self.project, &self.current)
+        revisions::restorable::intent_of(&self.project, &self.current)
     }
 }
 

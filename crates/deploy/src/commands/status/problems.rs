@@ -46,8 +46,6 @@ pub(super) fn of_pool(project: &Project, survey: &PoolSurvey, hosts: &[HostStatu
         }
     }
     problems.extend(standing_notes::no_encryption(project, &survey.nodes));
-    problems.extend(standing_notes::no_ipvs(&survey.nodes));
-    problems.extend(standing_notes::old_engines(&survey.nodes));
     problems
 }
 

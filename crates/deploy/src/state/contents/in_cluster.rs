@@ -32,13 +32,14 @@ pub async fn secrets(
     Ok(manager.secret_contents(host, project, wanted).await?)
 }
 
-/// Returns the contents that a revision needs, that this machine lacks and that the cluster has.
+/// Returns the contents that a revision needs, that this machine lacks or has `replaced`, and that the cluster has.
 /// Certificates are those that the routes use now.
 ///
 /// With `digests_only`, nothing starts in the cluster, and the result is only good for a plan.
 pub(crate) async fn lost(
     former: &Project,
     applied: &Applied,
+    replaced: &[(ObjectKind, String)],
     engines: &Engines,
     digests_only: bool,
 ) -> Result<Contents, DeployError> {
@@ -46,22 +47,30 @@ pub(crate) async fn lost(
     let Some(manager) = &engines.manager else {
         return Ok(contents);
     };
-    let is_lost = |source: &FileSource| match source {
-        _ if super::is_withheld(source) => true,
+    let is_lost = |kind: ObjectKind, key: &String, source: &FileSource| match source {
+        _ if super::is_withheld(source) || replaced.contains(&(kind, key.clone())) => true,
         FileSource::File(path) => !path.exists(),
         FileSource::Environment { value, .. } => value.is_none(),
         _ => false,
     };
     let label = format!("{}={}", labels::PROJECT, former.name);
     for (key, name) in &applied.configs {
-        if former.configs.get(key).is_some_and(|config| is_lost(&config.source))
+        if former
+            .configs
+            .get(key)
+            .is_some_and(|config| is_lost(ObjectKind::Config, key, &config.source))
             && let Some(content) = manager.config_content(name).await?
         {
             contents.insert(ObjectKind::Config, key, content);
         }
     }
     let mut names = applied.secrets.clone();
-    names.retain(|key, _| former.secrets.get(key).is_some_and(|secret| is_lost(&secret.source)));
+    names.retain(|key, _| {
+        former
+            .secrets
+            .get(key)
+            .is_some_and(|secret| is_lost(ObjectKind::Secret, key, &secret.source))
+    });
     let of_routes = super::routes::all(former).into_iter().filter(|secret| secret.is_lost());
     let certificates = Vec::from_iter(of_routes.map(|secret| secret.key));
     if names.is_empty() && certificates.is_empty() {

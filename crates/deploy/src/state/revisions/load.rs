@@ -46,6 +46,7 @@ pub fn load(project: &Project, revision: &Revision) -> Result<Project, DeployErr
     former.encrypted.values = &revision.decrypted | &project.encrypted.values;
     former.environment.known.clone_from(&project.environment.known);
     former.files = project.files.clone();
+    former.commit.clone_from(&revision.commit);
     former.hosts.clone_from(&project.hosts);
     former.hosts_part.clone_from(&project.hosts_part);
     former.pool = project.pool.clone();

@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 
 use crate::state::contents::bind_sources::{BindSource, Origin};
 use crate::step_context::StepContext;
@@ -55,30 +54,13 @@ impl Checkout {
 /// Returns what Git tracks at a file or folder, relative to it. If Git cannot tell, nothing counts as tracked, and so
 /// nothing is deleted.
 fn tracked(path: &Path) -> BTreeSet<PathBuf> {
-    if !path.is_absolute() || !path.ancestors().any(|folder| folder.join(".git").exists()) {
-        return BTreeSet::new();
-    }
     let (folder, file) = match (path.parent(), path.file_name()) {
         (Some(folder), Some(file)) if !path.is_dir() => (folder, Path::new(file)),
         _ => (path, Path::new("")),
     };
-    let listing = Command::new("git")
-        .args(["--literal-pathspecs", "ls-files", "-z", "--recurse-submodules", "--"])
-        .arg(Path::new(".").join(file))
-        .current_dir(folder)
-        // In a hook, these describe the repository that runs it.
-        .env_remove("GIT_DIR")
-        .env_remove("GIT_WORK_TREE")
-        .env_remove("GIT_INDEX_FILE")
-        .stdin(Stdio::null())
-        .output();
-    let names = match listing {
-        Ok(output) if output.status.success() => output.stdout,
-        failure => {
-            tracing::debug!(?failure, "Git lists no files");
-            return BTreeSet::new();
-        }
-    };
+    let pattern = Path::new(".").join(file);
+    let listing = ["ls-files", "-z", "--recurse-submodules", "--"].map(OsStr::new);
+    let names = hoist_base::git::run(folder, listing.into_iter().chain([pattern.as_os_str()])).unwrap_or_default();
     let names = names.split(|byte| *byte == 0).filter(|name| !name.is_empty());
     let files = names.filter_map(|name| Path::new(OsStr::from_bytes(name)).strip_prefix(file).ok());
     files.flat_map(Path::ancestors).map(Path::to_owned).collect()
@@ -86,6 +68,8 @@ fn tracked(path: &Path) -> BTreeSet<PathBuf> {
 
 #[cfg(test)]
 mod tests {
+    use std::process::Command;
+
     use std::fs;
 
     use super::*;

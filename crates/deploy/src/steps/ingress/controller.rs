@@ -111,6 +111,12 @@ pub(super) async fn prepare(
             manager.forget_traffic().await?;
         }
         services::remove(&own_context(context), NAME, &running.id).await?;
+        for reporter in all
+            .iter()
+            .filter(|found| found.name == hoist_controller::reporters::NAME)
+        {
+            unless_missing(manager.remove_service(&reporter.id).await)?;
+        }
     }
     Ok(planned)
 }

@@ -32,6 +32,9 @@ pub struct AuditRecord {
     /// Whether the project is a preview. Since storage format 12.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub of_preview: bool,
+    /// The commit that the command deploys, as alerts show it. Since storage format 13.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
     /// The fields that a newer version of Hoist has added at the end. The hash covers them.
     #[serde(flatten)]
     pub unknown: serde_json::Map<String, serde_json::Value>,

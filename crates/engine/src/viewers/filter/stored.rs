@@ -19,6 +19,7 @@ use crate::viewers::fields::{change, items, pick, text, up_to_details, up_to_val
 use crate::viewers::{HIDDEN, without_values};
 
 const REVISION: &str = "number|at|user|machine|command|files|directory|changed promoted|configs|secrets.*
+    commit.id|subject|has_changes
     services.*.image|replicas|hash|routes";
 const JOB_STATE: &str =
     "project|job|schedule|handled|due|requested|had_repository|format saved.* missed.count|due|reason

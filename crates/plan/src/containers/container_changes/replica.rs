@@ -1,6 +1,7 @@
 //! Decides what to do with one replica, based on the existing containers with its number.
 
 use super::{from_compose, is_paced, removal, set_aside};
+use crate::containers::default_restarts;
 use crate::containers::secret_folder;
 use crate::plan_builder::{PlanBuilder, StepId, readiness};
 use crate::preflight::engine_versions;
@@ -105,6 +106,11 @@ pub(super) fn change(
             renew_volumes: builder.intent().renews_volumes(),
             grace: service.stop_grace_period,
         }));
+    }
+    if !builder.intent().keeps_definitions()
+        && let Some(action) = default_restarts::for_existing(builder.project(), service, current)
+    {
+        before.push(builder.push(action, Vec::new(), "restarts after a crash or a reboot"));
     }
     let completed = current.state == "exited" && current.status.starts_with("Exited (0)");
     let is_done = match planned.must_be {
@@ -272,6 +278,9 @@ fn differences(
     if let Some(service) = builder.project().services.get(&planned.service) {
         let ignored = engine_versions::ignored_attributes(builder, service, true);
         comparison::without_ignored(&mut differences, &ignored);
+        if default_restarts::for_existing(builder.project(), service, found).is_some() {
+            differences.retain(|difference| difference.path != "restart");
+        }
     }
     Some(differences)
 }

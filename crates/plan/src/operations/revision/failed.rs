@@ -16,6 +16,9 @@ pub struct FailedChange {
     pub command: String,
     pub result: FailedResult,
     pub reason: String,
+    /// Since storage format 13.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub goes_back: Option<super::going_back::Return>,
 }
 
 impl FailedChange {
@@ -66,6 +69,7 @@ mod tests {
             ("rollback --to 3", (false, false)),
         ] {
             let change = FailedChange {
+                goes_back: None,
                 at: String::new(),
                 user: String::new(),
                 machine: String::new(),

@@ -41,6 +41,7 @@ fn observation(services: Vec<ObservedService>) -> Observation {
 
 fn revision(applied: Applied) -> Revision {
     Revision {
+        commit: None,
         number: 1,
         at: String::new(),
         user: String::new(),

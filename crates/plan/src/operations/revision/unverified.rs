@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{AppliedService, FailedChange, Revision, running};
+use super::{Applied, AppliedService, FailedChange, Revision, running};
 use crate::problem::{Problem, Severity};
 use crate::swarm::replicas::Replicas;
+use hoist_base::git::Commit;
 use hoist_engine::{Observation, labels};
 
 impl AppliedService {
     /// Returns whether a running service is this one, whatever its number of replicas.
-    fn is_version_of(&self, running: &AppliedService) -> bool {
+    pub(super) fn is_version_of(&self, running: &AppliedService) -> bool {
         // The same image of a container has a digest only while its name points to it.
         let by_id = |service: &AppliedService| service.image.as_ref().is_some_and(|image| image.starts_with("sha256:"));
         self.has_definition_of(running) && (self.image == running.image || by_id(self) != by_id(running))
@@ -22,6 +23,15 @@ pub fn are_same(recorded: &BTreeMap<String, AppliedService>, running: &BTreeMap<
         (recorded.get(name)).is_some_and(|then| then.is_version_of(now) && then.replicas == now.replicas)
     };
     recorded.len() == running.len() && running.iter().all(is_same)
+}
+
+/// Returns the commit of the newest revision with the versions of these services, or else of the last one.
+pub fn commit_of(applied: &Applied, kept: &[Revision]) -> Option<Commit> {
+    let has_them = |revision: &&Revision| {
+        let recorded = &revision.applied.services;
+        (applied.services.iter()).all(|(name, now)| recorded.get(name).is_some_and(|then| then.is_version_of(now)))
+    };
+    kept.iter().rfind(has_them).or(kept.last())?.commit.clone()
 }
 
 /// Returns the services that exist in another version than `last` has.
@@ -55,14 +65,26 @@ impl FailedChange {
             );
             return Some(Problem::new(Severity::Note, "project", cause, "hoist history"));
         }
+        if let Some(back) = &self.goes_back
+            && services.iter().all(|name| back.staying.contains_key(name))
+        {
+            let cause = format!(
+                "`hoist {}` has failed; {}",
+                self.command,
+                back.explain_staying().join("; ")
+            );
+            return Some(Problem::new(Severity::Warning, "project", cause, "hoist up"));
+        }
         let cause = format!(
             "`hoist {}` has stopped halfway, after it changed {}",
             self.command,
             services.join(", ")
         );
-        let command = last.map_or("hoist up".to_owned(), |last| {
-            format!("hoist rollback --to {}", last.number)
-        });
+        let command = match (last, &self.goes_back) {
+            (None, _) => "hoist up".to_owned(),
+            (Some(_), Some(_)) => "hoist rollback".to_owned(),
+            (Some(last), None) => format!("hoist rollback --to {}", last.number),
+        };
         Some(Problem::new(Severity::Warning, "project", cause, command))
     }
 }

@@ -96,7 +96,10 @@ impl<'a> PlacedService<'a> {
     /// Completes the claim of the service's routes, and plans their certificates.
     pub(super) fn claim(&self, builder: &mut PlanBuilder<'_>, claim: Option<ingress::Claim>) -> Option<ingress::Claim> {
         let replaces = self.kept_labels.get(labels::REPLACES).cloned();
-        let claim = ingress::Claim { replaces, ..claim? };
+        let mut claim = ingress::Claim { replaces, ..claim? };
+        if let Some(running) = self.running {
+            ingress::redirects::keep_plain(&mut claim, &ingress::ClaimedRoute::of_spec(&running.spec));
+        }
         ingress::missing_certificates(builder, &claim);
         Some(claim)
     }
@@ -285,7 +288,7 @@ impl<'a> PlacedService<'a> {
             && service.job.is_none()
         {
             let (message, path) = update_order::note(name, blocker);
-            builder.note(message, path);
+            builder.standing_note(message, path);
         }
     }
 }
@@ -342,7 +345,7 @@ fn what_changed(
 /// Adds notes where the hosts' capabilities lead to a different result than the file suggests.
 fn note_host_limitations(builder: &mut PlanBuilder<'_>, service: &Service, ipvs: bool) {
     for attribute in runtime::ignored_attributes(service) {
-        builder.note(
+        builder.standing_note(
             format!(
                 "service `{}`: `{attribute}` has no effect on Swarm services; use `x-runtime: container` to apply it",
                 service.name

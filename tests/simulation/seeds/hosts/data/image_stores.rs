@@ -241,7 +241,7 @@ fn host_with_the_other_store_joins_in_one_up() {
         lab.assert_images_are_kept();
 
         // That revision names its image by the id of the first store.
-        lab.run(async |project, operator| history::roll_back_to(project, operator, 1).await)
+        lab.run(async |project, operator| history::roll_back_to(project, operator, 1.into()).await)
             .await;
         assert_eq!(
             [HOSTS[0], HOSTS[1]].map(|host| lab.layers_of_web(host)),
@@ -259,7 +259,7 @@ fn alias_that_no_host_has_comes_from_this_machine() {
         lab.build("app");
         lab.up().await;
         lab.send(HOSTS[0], "DELETE", &format!("/images/{}?force=1", first.0));
-        lab.run(async |project, operator| history::roll_back_to(project, operator, 1).await)
+        lab.run(async |project, operator| history::roll_back_to(project, operator, 1.into()).await)
             .await;
         assert_eq!((lab.image_of("shop_web"), lab.layers_of_web(HOSTS[0])), first);
     });
@@ -275,7 +275,7 @@ fn containers_return_to_an_image_that_no_registry_has() {
         lab.build("app");
         lab.up().await;
         assert_ne!(lab.layers_of_web(HOSTS[0]), first);
-        lab.run(async |project, operator| history::roll_back_to(project, operator, 1).await)
+        lab.run(async |project, operator| history::roll_back_to(project, operator, 1.into()).await)
             .await;
         assert_eq!(lab.layers_of_web(HOSTS[0]), first);
     });

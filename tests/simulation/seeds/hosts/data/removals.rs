@@ -141,7 +141,7 @@ fn each_rollback_names_the_hooks_that_stay() {
         session.succeed(&[Step::Up]).await;
         let project = session.project();
         let back = session.command("rollback", async |operator| {
-            history::roll_back_to(project.clone(), operator, 1).await
+            history::roll_back_to(project.clone(), operator, 1.into()).await
         });
         assert_eq!(back.await, Ending::Succeeded);
         assert!(session.warnings.concat().contains(named), "{:?}", session.warnings);

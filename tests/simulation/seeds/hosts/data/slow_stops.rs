@@ -39,7 +39,7 @@ async fn change(session: &mut Session, name: &str) -> Ending {
         match name {
             "restart" => lifecycle::restart(&all, operator, &Default::default()).await,
             "rollback" => in_service::decide(project, operator, Decision::RollBack, &[]).await,
-            "rollback --to 1" => history::roll_back_to(project, operator, 1).await,
+            "rollback --to 1" => history::roll_back_to(project, operator, 1.into()).await,
             "upgrade" => rolling_upgrade::rolling_upgrade(project, operator, &web_to_next(Command::Upgrade)).await,
             _ => {
                 up::up(

@@ -155,7 +155,7 @@ fn rollback_to_a_revision_without_backups_keeps_them() {
         assert_eq!(lab.up(UpOptions::default()).await, Ending::Succeeded);
         assert_eq!(lab.stored().await.2, "13");
         let rollback = lab.session.command("rollback", async |operator| {
-            history::roll_back_to(Arc::clone(&lab.project), operator, 1).await?;
+            history::roll_back_to(Arc::clone(&lab.project), operator, 1.into()).await?;
             let last = history::history(&lab.project, operator).await?.revisions.pop().unwrap();
             assert!(last.number == 3 && last.applied.project.contains("s3:store.test/shop"));
             assert!(!last.applied.project.contains("17.1"));

@@ -1,4 +1,4 @@
-//! Makes the services and jobs that share the code of a service wait for its hooks.
+//! Makes the services and jobs that share the code of a service wait for its hooks and for its trial replica.
 
 use indexmap::IndexSet;
 
@@ -11,10 +11,12 @@ use hoist_compose::model::{Project, Service};
 pub(crate) fn hold_back(plan: &mut Plan, project: &Project) {
     let mut has_changed = false;
     for index in 0..plan.steps.len() {
-        let Action::PreStart { hook } = &plan.steps[index].action else {
-            continue;
+        let is_trial = has_trial(&plan.steps[index].action);
+        let owner = match &plan.steps[index].action {
+            Action::PreStart { hook } => &project.services[&hook.service],
+            Action::UpdateService { service, .. } if is_trial => &project.services[&service.service],
+            _ => continue,
         };
-        let owner = &project.services[&hook.service];
         let needed = order::reachable(project, &[&owner.name], &order::dependencies);
         let mut earlier = IndexSet::new();
         add_in_order(&plan.steps, index, &mut earlier);
@@ -23,14 +25,31 @@ pub(crate) fn hold_back(plan: &mut Plan, project: &Project) {
                 && share_code(project, owner, service)
                 && needed.iter().all(|own| own.name != service.name)
                 && !earlier.contains(&other)
+                && !(is_trial && (has_trial(&step.action) || step.after.contains(&index)))
             {
                 step.after.push(index);
+                if is_trial {
+                    plan.follows_trial.insert((service.name.clone(), owner.name.clone()));
+                }
                 has_changed = true;
             }
         }
     }
     if has_changed {
         sort(plan);
+    }
+}
+
+/// Returns whether a step tries a new version before it replaces any replica.
+fn has_trial(action: &Action) -> bool {
+    matches!(action, Action::UpdateService { service, .. } if service.release.shares > 0)
+}
+
+impl Plan {
+    /// Returns whether a step waits only for the trial replica of the step `before`, and not for its end.
+    pub fn waits_only_for_trial(&self, index: usize, before: usize) -> bool {
+        let service = |index: usize| self.steps[index].action.service().unwrap_or_default().to_owned();
+        self.follows_trial.contains(&(service(index), service(before)))
     }
 }
 
