@@ -358,7 +358,7 @@ fn replaced_hosts_keep_their_ports_and_floating_ips() {
     assert!(
         pool.addresses()
             .iter()
-            .all(|address| output.contains(&format!("http://{address}:8080")))
+            .all(|address| output.contains(&format!(" {address}:8080")))
     );
     let after = pool.lab.cloud.inventory();
     assert_eq!(after["floating_ips"], before["floating_ips"]);

@@ -45,7 +45,7 @@ pub fn spare_zone_holds_two_values_through_a_crash(pool: &Pool) {
     let (orders, validations) = (site.ca.orders(), site.ca.count("200 /chalZ"));
     pool.write("other.test, '*.other.test'");
     assert_has(
-        &site.up(),
+        &site.up_without_certificate(),
         &["`_acme-challenge.other.test` is in no zone of `x-pool.dns`"],
     );
     dns.update("add _acme-challenge.other.test 60 CNAME other.spare.test");

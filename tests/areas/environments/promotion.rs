@@ -3,7 +3,6 @@
 use hoist_test_support::{Project, docker, inside};
 
 use super::{edit, hosts, is_on_pool, ok, production, run, says, set_version};
-use crate::shared::terminal::Terminal;
 
 #[track_caller]
 fn runs(project: &Project, version: &str) {
@@ -73,17 +72,21 @@ pub fn other_build_arguments_are_named(project: &Project) {
         "services: {web: {build: {context: ., args: {API: marlin}}}}",
     );
     ok(project, "--env staging up --build");
-    let plan = says(project, "promote staging --dry-run", &["in the argument `API`"]);
-    assert!(!plan.contains("marlin"));
-    run(project, "--strict promote staging").fails(12, &["`API`"]);
-    let mut terminal = Terminal::start(project.command(&["promote", "staging"]));
-    terminal.shows("Promote these images anyway?").answer("n").exits(130);
+    for command in ["promote staging --dry-run", "promote staging"] {
+        let refusal = run(project, command).fails(12, &["in the argument `API`"]).output();
+        assert!(!refusal.contains("marlin"));
+    }
     runs(project, &before);
 
     // Without its records, Hoist cannot know the sources of an image.
     std::fs::remove_dir_all(project.state().join("hoist/builds-1")).unwrap();
     set_version(project, "5");
-    says(project, "--env staging up", &["may be older than its build context"]);
+    let up = says(project, "--env staging up", &[]);
+    if ok(project, "config").contains("x-hosts") {
+        assert_eq!(ok(project, "--env staging exec web cat /version").trim(), "5");
+    } else {
+        assert!(up.contains("may be older than its build context"), "{up}");
+    }
     ok(project, "--env staging build web");
     assert!(!says(project, "--env staging plan", &[]).contains("may be older"));
     ok(project, "--env staging down --volumes");

@@ -39,9 +39,7 @@ fn deployed(pool: &Pool, example: &str) -> (PoolProject, String) {
         project.cleanup.image(image);
     }
     let printed = project.stderr_of(0, &["up"]);
-    let (_, addresses) = printed
-        .split_once(" answers on http://")
-        .expect("`up` prints an address");
+    let (_, addresses) = printed.split_once(" answers on ").expect("`up` prints an address");
     let address = addresses.split([',', '\n']).next().unwrap().to_owned();
     (project, address)
 }

@@ -70,7 +70,10 @@ fn five_renewals_and_a_drain_fail_no_request() {
 fn successor_finishes_the_order_of_a_killed_host() {
     let mut site = Site::new("successor", 3, |project| Ca::start(project, 222, 13, 90 * DAY));
     let record = format!("`shop.test. A {}`", site.hosts[0].address);
-    assert_has(&site.up(), &["placeholder", "no address in DNS", &record]);
+    assert_has(
+        &site.up_without_certificate(),
+        &["placeholder", "no address in DNS", &record],
+    );
     assert_has(
         &curl(
             &site.project,
@@ -192,4 +195,23 @@ fn two_controllers_renew_two_names_in_one_batch() {
     let audit = project.hoist(&["audit"]);
     assert_eq!(audit.matches("replace the routers").count(), 2, "{audit}");
     site.until_valid("blog.test", 0);
+}
+
+#[test]
+fn plain_route_stays_until_it_has_a_certificate() {
+    let site = Site::new("plain", 1, |project| Ca::start(project, 249, 13, 90 * DAY));
+    let status = || {
+        let options = ["--output", "/dev/null", "--write-out", "%{http_code}"];
+        curl(&site.project, &site.hosts[0].address, "http://shop.test/", &options).stdout
+    };
+    site.write("{port: 8001, host: shop.test}", "", "");
+    site.up();
+    site.write("{port: 8001, host: shop.test, tls: auto}", "", "");
+    site.up_without_certificate();
+    assert_eq!(status(), "200");
+    site.ca.point("shop.test", &site.hosts[0].address);
+    site.until_valid("shop.test", 180);
+    until("the redirect", 30, || status() == "308");
+    site.up();
+    site.project.hoist(&["plan", "--exit-code"]);
 }

@@ -36,7 +36,7 @@ fn image_is_built_here_with_an_emulator_and_else_on_a_host() {
     assert_eq!((runs().as_str(), first.matches("Built").count()), ("1", 1), "{first}");
     assert!(project.stderr_of(0, &["up"]).contains("nothing to change"));
     project.write("version", "2");
-    assert!(project.stderr_of(0, &["up"]).contains("older than its build context"));
+    assert!(project.stderr_of(0, &["up", "--no-build"]).contains("stays as it runs"));
     assert!(project.stderr_of(0, &["build"]).contains(here));
     project.hoist(&["up"]);
     assert_eq!(runs(), "2");
@@ -60,8 +60,7 @@ fn image_is_built_here_with_an_emulator_and_else_on_a_host() {
     try_docker(&["image", "inspect", &image]).exits(1);
     assert!(project.stderr_of(0, &["up"]).contains("nothing to change"));
     project.write("version", "4");
-    assert!(project.stderr_of(0, &["up"]).contains("older than its build context"));
-    project.hoist(&["up", "--build"]);
+    project.hoist(&["up"]);
     assert_eq!(runs(), "4");
     project.hoist(&["rollback", "--to", "3"]);
     assert_eq!(runs(), "3");

@@ -47,6 +47,14 @@ impl Site {
         self.project.run(&["up"]).succeeds().output()
     }
 
+    /// Runs an `up` that deploys, but gets no certificate.
+    pub fn up_without_certificate(&self) -> String {
+        self.project
+            .run(&["up"])
+            .fails(34, &["no valid certificate for"])
+            .output()
+    }
+
     pub fn status(&self) -> Value {
         json(&self.project.run(&["status", "--format", "json"]).stdout)
     }

@@ -3,6 +3,7 @@
 mod backup_losses;
 mod backup_moments;
 mod backups;
+mod containers;
 mod jobs;
 mod outage;
 mod pruning;

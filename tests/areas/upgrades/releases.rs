@@ -1,6 +1,7 @@
 //! Releases versions that fail, are stale or were rolled back, on one pool of two hosts.
 
 mod defaults;
+mod whole;
 
 use std::time::Duration;
 
@@ -43,7 +44,7 @@ fn failed_and_stale_releases_are_noticed() {
             ("ps", ps_shows_a_replica_that_is_not_replaced),
             ("run", run_keeps_what_was_rolled_back),
             ("braces", braces_arrive_as_written),
-            ("build", changed_context_is_announced),
+            ("build", changed_context_is_built),
             ("pushed", image_that_was_pushed_under_another_name_is_sent),
             ("ingress", down_restores_the_ingress_of_another_project),
             ("host", hints_replace_a_lost_host),
@@ -189,7 +190,7 @@ fn braces_arrive_as_written(project: &Project) {
     );
 }
 
-fn changed_context_is_announced(project: &Project) {
+fn changed_context_is_built(project: &Project) {
     project.cleanup.image(&format!("{}-app", project.name));
     write(project, &format!("  app: {{build: app, {IDLE}}}"));
     project.write("app/Dockerfile", "FROM busybox\nCOPY code /\n");
@@ -198,18 +199,11 @@ fn changed_context_is_announced(project: &Project) {
     assert!(!project.run(&["plan", "--build"]).output().contains("new build"));
 
     project.write("app/code", "22");
-    for command in ["plan", "up"] {
-        let output = project.run(&[command]).succeeds().output();
-        assert!(
-            output.contains("older than its build context; use `--build`"),
-            "{output}"
-        );
-    }
-    let plan = project.hoist(&["plan", "--build"]);
+    let plan = project.hoist(&["plan"]);
     assert!(plan.contains("new build") && plan.contains("1 to change"), "{plan}");
-    project.hoist(&["up", "--build"]);
+    project.hoist(&["up"]);
     assert_eq!(project.hoist(&["exec", "app", "cat", "/code"]), "22");
-    assert!(!project.run(&["plan"]).output().contains("older than"));
+    project.hoist(&["plan", "--exit-code"]);
 }
 
 fn image_that_was_pushed_under_another_name_is_sent(project: &Project) {

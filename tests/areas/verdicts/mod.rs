@@ -85,7 +85,7 @@ fn hints_name_listeners_inherited_checks_and_owners() {
         api: {<<: *box, command: [sleep, '3600']}",
     );
     let said = lab.hoist("up");
-    let has_ipvs = !lab.run("status").stdout.contains("no IPVS");
+    let has_ipvs = !lab.run("doctor").stdout.contains("no IPVS");
     assert!(
         said.contains("HTTP 504") && said.contains("`restart: true`") != has_ipvs && !said.contains("firewall"),
         "{said}"

@@ -144,6 +144,9 @@ impl Invocation {
                 trace.note(format_args!("{name} warns: {message}"));
                 heard.lock().unwrap().push(message);
             }
+            Event::Note { message, .. } if message.contains("of revision") => {
+                trace.note(format_args!("{name} notes: {message}"));
+            }
             Event::Service {
                 service,
                 progress: ServiceProgress::Running { replicas, .. },

@@ -141,7 +141,7 @@ impl Shop {
         let check = |test| format!("\n    healthcheck: {{test: [CMD, '{test}'], interval: 2s, retries: 1}}");
         let (check, on_failure) = match self.health {
             Health::Unchecked => (String::new(), ""),
-            Health::FailsAndPauses => (check(false), ""),
+            Health::FailsAndPauses => (check(false), "failure_action: pause, "),
             health => (check(health == Health::Passes), "failure_action: rollback, "),
         };
         let forward = update.replace('{', &format!("{{{on_failure}"));

@@ -82,11 +82,29 @@ pub fn containers(state: &mut State, project: &str) -> Vec<Container> {
     let mut all = Vec::new();
     for host in HOSTS {
         let listed = items(state.send(host, "GET", &target, &Value::Null).unwrap_or_default());
+        // A restored container has the exact image of its revision, without a tag.
+        let mut image_of = |found: &Value| {
+            let image = text(&found["Image"]);
+            let Some((repository, _)) = image.split_once('@').filter(|(name, _)| !name.contains(':')) else {
+                return image;
+            };
+            let inspected = state.send(
+                host,
+                "GET",
+                &format!("/images/{}/json", text(&found["ImageID"])),
+                &Value::Null,
+            );
+            let tags = items(inspected.unwrap_or_default()["RepoTags"].take());
+            tags.iter()
+                .map(text)
+                .find(|tag| tag.starts_with(repository))
+                .unwrap_or(image)
+        };
         all.extend(listed.iter().map(|found| Container {
             id: text(&found["Id"]),
             host,
             service: text(&found["Labels"][labels::SERVICE]),
-            image: text(&found["Image"]),
+            image: image_of(found),
             is_running: found["State"] == "running",
             is_paused: found["State"] == "paused",
         }));
@@ -186,7 +204,13 @@ pub fn summary(state: &mut State) -> Summary {
     };
     for kind in ["config", "secret"] {
         for object in list(state, &format!("/{kind}s")) {
-            let records = [labels::AUDIT, labels::FAILED_CHANGE, labels::REVISION, labels::LOCK];
+            let records = [
+                labels::AUDIT,
+                labels::FAILED_CHANGE,
+                labels::REVISION,
+                labels::LOCK,
+                labels::LOCK_QUEUE,
+            ];
             if !records
                 .iter()
                 .any(|label| object["Spec"]["Labels"].get(label).is_some())

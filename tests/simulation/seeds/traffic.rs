@@ -142,7 +142,9 @@ fn restored_version_that_a_migration_has_broken_is_named() {
                 "{ending:?}"
             );
             assert!(
-                warnings.concat().contains("have run since: `pre_start[0]` of `web`"),
+                pool.trace()
+                    .concat()
+                    .contains("are not undone: `pre_start[0]` of `web`"),
                 "{warnings:?}"
             );
         })

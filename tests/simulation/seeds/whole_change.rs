@@ -40,7 +40,7 @@ const KINDS: [(&str, &str); 15] = [
 enum Subject {
     /// It only asks: a process in a router, or a container that lists a path.
     Nothing,
-    /// A lock or an audit record. A command that cannot get the lock writes these too.
+    /// A lock, a ticket for it, or an audit record. A command that cannot get the lock writes these too.
     Lock,
     /// Revisions, the versions before upgrades, the places of data, and the storage format.
     Record,
@@ -184,7 +184,7 @@ fn by_name(list: &str, name: &str) -> Subject {
         [""] => Subject::Nothing,
         // It changes something only if it starts or gets files.
         ["hoist", "folder", ..] => Subject::Nothing,
-        ["hoist", "lock" | "audit", ..] => Subject::Lock,
+        ["hoist", "lock" | "queue" | "audit", ..] => Subject::Lock,
         [
             "hoist",
             "revision" | "before" | "failed" | "data" | "format" | "moved" | "paused",

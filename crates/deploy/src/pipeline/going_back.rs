@@ -116,7 +116,13 @@ impl Run<'_> {
                 to.number
             ));
             self.restore(session, &after, to, &all, &back.services).await?;
-            sentences[0].push_str(&format!(" again: Hoist has taken back {names}"));
+            let is_former = |name: &String| to.applied.services.contains_key(name);
+            let (restored, removed): (BTreeSet<_>, _) = back.services.iter().cloned().partition(is_former);
+            for (verb, services) in [("restored", restored), ("removed, with their logs", removed)] {
+                if !services.is_empty() {
+                    sentences.push(format!("{verb}: {}", listed(&services)));
+                }
+            }
         }
         sentences.splice(..0, back.explain_staying());
         Ok(Some(sentences))

@@ -12,6 +12,7 @@ use crate::event::ServiceProgress;
 use crate::step_context::StepContext;
 use crate::wait::failure_log;
 use crate::wait::failure_reason::why_replica_failed;
+use hoist_engine::error::Logged;
 use hoist_engine::observation::TaskState;
 use hoist_engine::{EngineError, ImageName, Progress};
 use hoist_plan::pre_start::{HookPlan, HookRuntime};
@@ -107,7 +108,7 @@ async fn as_task(context: &StepContext, planned: &ServicePlan, name: &str) -> Re
         let task = started
             .wait_for(Option::is_some)
             .await
-            .ok()
+            .logged()
             .and_then(|task| task.clone());
         if let Some(task) = task
             && let (Some(engine), Some(container)) = (context.engine_of_task(&task).await, &task.container_id)

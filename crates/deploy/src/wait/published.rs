@@ -331,7 +331,7 @@ mod tests {
         let lines = shown(&addresses_of_web.iter().collect::<Vec<_>>());
         let expected = [
             "198.51.100.7:53/udp",
-            "http://198.51.100.7:8080",
+            "198.51.100.7:8080",
             "http://shop.example.org (at 198.51.100.7)",
         ];
         assert_eq!(

@@ -119,7 +119,8 @@ fn screens_fit_80_columns_healthy_and_in_trouble() {
         settings.set_prepend_module_to_snapshot(false);
         let _settings = settings.bind_to_scope();
         insta::assert_snapshot!("healthy", screens(session).await);
-        session.services += ", worker: {image: worker, command: [sh, -c, 'exit 3'], restart: 'no'}";
+        session.services += ", worker: {image: worker, command: [sh, -c, 'exit 3'], restart: 'no',\
+            deploy: {update_config: {failure_action: pause}}}";
         assert!(matches!(session.run(Step::Up).await, Ending::Failed(_)));
         session.power_off("lab-3").await;
         insta::assert_snapshot!("trouble", screens(session).await);
@@ -161,9 +162,10 @@ fn update_that_has_failed_halfway_is_a_warning() {
     deployed(SERVICES, async |session| {
         session.services = "web: {image: web, deploy: {replicas: 3}}".to_owned();
         session.succeed(&[Step::Up]).await;
-        session.services = session
-            .services
-            .replace("deploy", "command: [sh, -c, 'exit 3'], deploy");
+        session.services = session.services.replace(
+            "deploy: {",
+            "command: [sh, -c, 'exit 3'], deploy: {update_config: {failure_action: pause}, ",
+        );
         assert!(matches!(session.run(Step::Up).await, Ending::Failed(_)));
         let found = problems(&status(session).await);
         assert!(found.contains(&"warning web: hoist rollback".to_owned()), "{found:?}");

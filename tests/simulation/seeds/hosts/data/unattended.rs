@@ -60,6 +60,9 @@ impl Outside for World {
     }
 }
 
+/// Keeps a failed release from going back.
+const STAYS: &str = "deploy: {update_config: {failure_action: pause}}";
+
 struct Lab {
     session: Session,
     project: Arc<Project>,

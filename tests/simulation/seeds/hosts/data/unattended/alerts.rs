@@ -4,6 +4,7 @@ use hoist::plan::UpOptions;
 use hoist_engine::acme::Attempts;
 use hoist_simulated_engine::{Fault, Faults, PlannedFault};
 
+use super::STAYS;
 use super::deployed;
 use crate::seeds::commands::Ending;
 use crate::seeds::hosts::data::session::Step;
@@ -40,7 +41,7 @@ fn late_message_has_the_log_of_a_later_crash() {
     deployed(1, "a: {image: a}", "", async |lab| {
         lab.control(5).await;
         lab.write(
-            "a: {image: a}, c: {image: c, command: [sh, -c, 'echo broken; exit 1']}",
+            &format!("a: {{image: a}}, c: {{image: c, command: [sh, -c, 'echo broken; exit 1'], {STAYS}}}"),
             "",
         );
         assert!(matches!(lab.up(UpOptions::default()).await, Ending::Failed(_)));
@@ -59,7 +60,9 @@ fn services_and_certificates_are_reported_after_a_minute() {
     deployed(1, good, "", async |lab| {
         lab.control(5).await;
         lab.write(
-            &format!("{good}, c: {{image: c, command: ['false']}}, d: {{image: d, command: ['false'], restart: 'no'}}"),
+            &format!(
+                "{good}, c: {{image: c, command: ['false'], {STAYS}}}, d: {{image: d, command: ['false'], restart: 'no'}}"
+            ),
             "",
         );
         assert!(matches!(lab.up(UpOptions::default()).await, Ending::Failed(_)));

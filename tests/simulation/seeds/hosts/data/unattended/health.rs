@@ -4,7 +4,7 @@ use hoist::deploy::commands::{doctor, read_state, summary, up};
 use hoist::plan::UpOptions;
 use hoist_simulated_engine::{Fault, Faults, PlannedFault};
 
-use super::{Lab, deployed, pass};
+use super::{Lab, STAYS, deployed, pass};
 use crate::seeds::commands::{Ending, all_services};
 use crate::seeds::hosts::data::status::{problems, status};
 
@@ -79,7 +79,7 @@ fn up_that_has_failed_halfway_is_a_problem_until_undone() {
         lab.write(
             &good
                 .replace("a:1", "a:2")
-                .replace("image: b", "image: b, environment: [STATUS=500]"),
+                .replace("image: b", &format!("image: b, environment: [STATUS=500], {STAYS}")),
             "",
         );
         assert!(matches!(lab.up(UpOptions::default()).await, Ending::Failed(_)));

@@ -251,7 +251,8 @@ fn failed_migration_holds_back_what_shares_its_image() {
     let job = "jobs: {tick: {image: 'app:1', command: [echo], triggers: {schedule: '0 3 * * *'}}}";
     deployed(1, services, job, async |lab| {
         lab.write(
-            &services.replace(":1", ":2").replace("'true'", "'false'"),
+            &(services.replace(":1", ":2").replace("'true'", "'false'"))
+                .replace("depends_on", &format!("{}, depends_on", super::STAYS)),
             &job.replace(":1", ":2"),
         );
         let plan = lab.planned().await;

@@ -9,7 +9,7 @@ use hoist::plan::operations::in_service::Decision;
 use tokio::time::Instant;
 
 use super::health::TICK;
-use super::{Lab, deployed};
+use super::{Lab, STAYS, deployed};
 use crate::deploy::load_as;
 use crate::seeds::commands::Ending;
 use crate::seeds::hosts::data::session::Step;
@@ -29,7 +29,8 @@ impl Lab {
 #[test]
 fn failed_service_leaves_the_others_ingress_and_controller() {
     deployed(1, "a: {image: a}", "", async |lab| {
-        lab.write("a: {image: a, x-ingress: {port: 80}}, db: {image: db, command: ['false'], x-ingress: {port: 80, path: /db}}", TICK);
+        let db = format!("db: {{image: db, command: ['false'], x-ingress: {{port: 80, path: /db}}, {STAYS}}}");
+        lab.write(&format!("a: {{image: a, x-ingress: {{port: 80}}}}, {db}"), TICK);
         assert!(matches!(lab.up(UpOptions::default()).await, Ending::Failed(_)));
         let all = lab.objects().await;
         assert!(
