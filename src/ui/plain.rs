@@ -1,9 +1,12 @@
 //! Renders plain progress for logs and pipes: one line for each change of a state. The logs of a
 //! failed replica are not included, because the error at the end of the command contains them.
 
+mod brevity;
+
 use std::collections::HashMap;
 use std::time::Duration;
 
+use self::brevity::Brevity;
 use super::words::{self, Section, StatusLine, Tone};
 use super::{measure, style, text};
 use hoist_deploy::event::{Event, ImageProgress};
@@ -17,8 +20,7 @@ const NARROWEST_PREFIX: usize = 16;
 pub struct Plain {
     printed: HashMap<(&'static str, String, Option<String>), PrintedState>,
     prefix: usize,
-    /// The steps of the builds that have neither failed nor become slow, by image.
-    held_back: HashMap<String, Vec<StatusLine>>,
+    brevity: Brevity,
 }
 
 #[derive(Debug)]
@@ -33,35 +35,22 @@ impl Plain {
     /// Returns the text for an event; `None` if nothing changed. `now` is the time since the start
     /// of the command.
     pub fn text(&mut self, event: &Event, now: Duration) -> Option<String> {
-        if let Event::Image { image, progress } = event {
-            let is_printed = self.printed.contains_key(&("image", image.clone(), None));
-            match (progress, self.held_back.get_mut(image)) {
-                (ImageProgress::Built, _) => {
-                    self.held_back.remove(image);
-                    self.printed.remove(&("image", image.clone(), None));
-                    // Scripts for Docker Compose search for the end of this line.
-                    return Some(format!(" Image {image}  {}", style::paint(Tone::Good.style(), "Built")));
-                }
-                (ImageProgress::Building { line }, None) if line.is_empty() && !is_printed => {
-                    self.held_back.insert(image.clone(), Vec::new());
-                }
-                (ImageProgress::Building { line }, Some(steps)) if !line.is_empty() => {
-                    steps.extend(words::line(event));
-                    return None;
-                }
-                (ImageProgress::Building { .. } | ImageProgress::Failed { .. }, Some(_)) => {
-                    let mut steps = self.held_back.remove(image).unwrap_or_default();
-                    steps.extend(words::line(event).filter(|line| line.tone == Tone::Failed));
-                    let lines: Vec<String> = steps.iter().filter_map(|step| self.change(step, now)).collect();
-                    return (!lines.is_empty()).then(|| lines.join("\n"));
-                }
-                _ => {}
-            }
+        if let Event::Image {
+            image,
+            progress: ImageProgress::Built,
+        } = event
+        {
+            self.brevity.end_build(image);
+            self.printed.remove(&("image", image.clone(), None));
+            // Scripts for Docker Compose search for the end of this line.
+            return Some(format!(" Image {image}  {}", style::paint(Tone::Good.style(), "Built")));
         }
-        match words::line(event) {
-            Some(line) => self.change(&line, now),
-            None => words::remark(event),
-        }
+        let Some(line) = words::line(event) else {
+            return words::remark(event);
+        };
+        let due = self.brevity.due(event, line, now);
+        let lines: Vec<String> = due.iter().filter_map(|line| self.change(line, now)).collect();
+        (!lines.is_empty()).then(|| lines.join("\n"))
     }
 
     fn change(&mut self, line: &StatusLine, now: Duration) -> Option<String> {
@@ -150,7 +139,6 @@ mod tests {
          host lab-1        joining the cluster
          host lab-1        reconnecting to the cluster
          host lab-1        in the cluster
-         host lab-1        up to date
          host lab-1        draining
          host lab-1        drained
          host lab-1        active
@@ -176,7 +164,6 @@ mod tests {
          service web           running pre_start[0]
          service web           creating
          service web           updating
-         service web           1 of 2 running
          service web           1 of 2 running (no suitable node)
          service web           healthy (2 replicas)
          service web           running
@@ -216,6 +203,31 @@ mod tests {
         image nginx:1.27  pulling on lab-1
         service web       0 of 2 running
         service web       1 of 2 running (no suitable node)
+        ");
+    }
+
+    #[test]
+    fn build_shows_its_steps_if_it_fails_or_is_slow() {
+        let building = |name, line: &str| image(name, ImageProgress::Building { line: line.to_owned() });
+        let names = ["quick", "slow", "broken"];
+        let starts = names.map(|name| building(name, ""));
+        let steps = names.map(|name| building(name, "#5 [1/2] RUN make"));
+        let reason = "the build failed".to_owned();
+        let ends = [
+            image("quick", ImageProgress::Built),
+            building("slow", ""),
+            building("slow", "#6 [2/2] COPY . ."),
+            image("broken", ImageProgress::Failed { reason }),
+        ];
+        insta::assert_snapshot!(printed(starts.into_iter().chain(steps).chain(ends).map(|event| (0, event))), @"
+        image quick       building
+        Image quick  Built
+        image slow        building
+        image slow        building (1/2 RUN make)
+        image slow        building (2/2 COPY . .)
+        image broken      building
+        image broken      building (1/2 RUN make)
+        image broken      failed: the build failed
         ");
     }
 

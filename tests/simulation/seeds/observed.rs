@@ -20,6 +20,7 @@ pub struct Container {
     pub host: &'static str,
     pub service: String,
     pub image: String,
+    pub tagged_image: String,
     pub is_running: bool,
     pub is_paused: bool,
 }
@@ -74,6 +75,22 @@ pub fn text(value: &Value) -> String {
     value.as_str().unwrap_or_default().to_owned()
 }
 
+/// Returns the image of a listed container. A restored one has the digest of its revision in place of the tag.
+fn tagged_image(state: &mut State, container: &Value) -> String {
+    let image = text(&container["Image"]);
+    let Some((repository, _)) = image.split_once('@').filter(|(name, _)| !name.contains(':')) else {
+        return image;
+    };
+    let target = format!("/images/{}/json", text(&container["ImageID"]));
+    // A host that has pulled the digest does not know the tag.
+    let reports = HOSTS.map(|host| state.send(host, "GET", &target, &Value::Null).unwrap_or_default());
+    let tags = reports
+        .into_iter()
+        .flat_map(|mut report| items(report["RepoTags"].take()));
+    let tag = tags.map(|tag| text(&tag)).find(|tag| tag.starts_with(repository));
+    tag.unwrap_or(image)
+}
+
 pub fn containers(state: &mut State, project: &str) -> Vec<Container> {
     let target = format!(
         r#"/containers/json?all=1&filters={{"label":["{}={project}"]}}"#,
@@ -82,29 +99,12 @@ pub fn containers(state: &mut State, project: &str) -> Vec<Container> {
     let mut all = Vec::new();
     for host in HOSTS {
         let listed = items(state.send(host, "GET", &target, &Value::Null).unwrap_or_default());
-        // A restored container has the exact image of its revision, without a tag.
-        let mut image_of = |found: &Value| {
-            let image = text(&found["Image"]);
-            let Some((repository, _)) = image.split_once('@').filter(|(name, _)| !name.contains(':')) else {
-                return image;
-            };
-            let inspected = state.send(
-                host,
-                "GET",
-                &format!("/images/{}/json", text(&found["ImageID"])),
-                &Value::Null,
-            );
-            let tags = items(inspected.unwrap_or_default()["RepoTags"].take());
-            tags.iter()
-                .map(text)
-                .find(|tag| tag.starts_with(repository))
-                .unwrap_or(image)
-        };
         all.extend(listed.iter().map(|found| Container {
             id: text(&found["Id"]),
             host,
             service: text(&found["Labels"][labels::SERVICE]),
-            image: image_of(found),
+            image: text(&found["Image"]),
+            tagged_image: tagged_image(state, found),
             is_running: found["State"] == "running",
             is_paused: found["State"] == "paused",
         }));
@@ -116,7 +116,7 @@ pub fn containers(state: &mut State, project: &str) -> Vec<Container> {
 pub fn running(state: &mut State, project: &str) -> BTreeMap<String, usize> {
     let mut counts = BTreeMap::new();
     for found in containers(state, project).iter().filter(|found| found.is_running) {
-        let image = found.image.split('@').next().unwrap_or_default();
+        let image = found.tagged_image.split('@').next().unwrap_or_default();
         *counts.entry(format!("{} of {image}", found.service)).or_default() += 1;
     }
     counts
@@ -230,7 +230,7 @@ pub fn summary(state: &mut State) -> Summary {
             continue;
         }
         for found in items(state.send(host, "GET", "/containers/json?all=1", &Value::Null).unwrap()) {
-            let image = text(&found["Image"]);
+            let image = tagged_image(state, &found);
             let image = image.split('@').next().unwrap_or_default();
             match (found["Labels"].get(labels::TASK), found["State"] == "running") {
                 (Some(_), false) => {}

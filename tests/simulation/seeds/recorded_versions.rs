@@ -215,7 +215,7 @@ fn oldest_revision_of_a_recorded_version_is_restored() {
             let expected = [
                 ("db of postgres:17", 1),
                 ("web of nginx:1.9", 3),
-                ("worker of worker", 2),
+                ("worker of worker:1.9", 2),
             ];
             assert_eq!(running, expected.map(|(title, count)| (title.to_owned(), count)).into());
             let containers = pool.with(|state| observed::containers(state, "shop"));
