@@ -362,7 +362,7 @@ secrets: {{db: {{environment: DB}}}}"
         let project = |version| {
             let mut project = (*commands::project(file(version))).clone();
             if let hoist_compose::model::FileSource::Environment { value, .. } = &mut project.secrets["db"].source {
-                *value = Some(format!("password {version}").into());
+                *value = Some(format!("password {version}"));
             }
             Arc::new(project)
         };
