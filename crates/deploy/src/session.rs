@@ -314,6 +314,7 @@ impl Session {
         )
         .with_hosts(&self.pool.hosts);
         context.builders = Arc::clone(&self.builders);
+        context.goes_back = self.intent.as_ref().is_some_and(Intent::goes_back);
         context
     }
 

@@ -65,6 +65,8 @@ pub struct StepContext {
     /// Cancelled when the trial replica of the step with this context has passed.
     pub(super) trial_passed: CancellationToken,
     pub(super) started: Arc<started::Started>,
+    /// The command restores the former version if a step fails.
+    pub(super) goes_back: bool,
     pub(super) definitions: Arc<Definitions>,
     pub(super) log_defaults: Arc<LogDefaults>,
     /// Descriptions of the `pre_stop` hooks that have failed.
@@ -87,6 +89,7 @@ impl StepContext {
             containers: ContainerWatch::new(&project.name),
             working: CancellationToken::new(),
             trial_passed: CancellationToken::new(),
+            goes_back: false,
             started: Arc::default(),
             log_defaults: Arc::new(LogDefaults::new(&project.name, &engines)),
             project,

@@ -33,7 +33,7 @@ pub use transport::{in_memory, read_ahead, tls};
 #[doc(hidden)]
 pub use {api::routers, copy::cp_paths, copy::unpack, state::health};
 
-pub use api::host_paths::HostFolder;
+pub use api::host_paths::{Excerpt, HostFolder};
 pub use api::image_name::ImageName;
 pub use api::signing::Signer;
 pub use build::dockerignore::Ignore;

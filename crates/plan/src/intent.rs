@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::data::DataSource;
 use super::one_off::OneOff;
 use super::operations::in_service::InService;
+use super::operations::revision::going_back::Reloads;
 use super::order;
 use super::replacement::{self, Replacement};
 use super::resources::images::ImageOptions;
@@ -32,6 +33,7 @@ pub enum Intent {
         images: BTreeMap<String, ImageName>,
         /// Leave all other services as they are. Empty: restore all.
         only: BTreeSet<String>,
+        reloads: Reloads,
     },
     /// `upgrade OLD NEW`: run this many replicas of the new service.
     Replace {
@@ -283,6 +285,14 @@ impl Intent {
     pub fn exact_images(&self) -> Option<&BTreeMap<String, ImageName>> {
         match self {
             Intent::Restore { images, .. } => Some(images),
+            _ => None,
+        }
+    }
+
+    /// Returns the entry of a service in [`Reloads`].
+    pub(super) fn reload(&self, service: &str) -> Option<&Option<String>> {
+        match self {
+            Intent::Restore { reloads, .. } => reloads.get(service),
             _ => None,
         }
     }

@@ -200,6 +200,7 @@ impl Simulation {
                 let (file, replicas) = index.get(&self.revisions).clone();
                 let restore = Intent::Restore {
                     only: [].into(),
+                    reloads: [].into(),
                     replicas,
                     images: BTreeMap::new(),
                 };

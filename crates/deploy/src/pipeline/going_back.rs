@@ -3,6 +3,7 @@
 //! The record of the failure comes first and names them. If the command is killed, the next one completes the return.
 
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::planner::{Description, HostUse, Planner, Planning, Reads};
@@ -11,35 +12,30 @@ use crate::error::DeployError;
 use crate::session::Session;
 use crate::state::revisions::restorable::Restorable;
 use crate::state::revisions::{self, KEPT};
+use crate::steps::bind_copies;
 use hoist_compose::Project;
 use hoist_engine::Observation;
 use hoist_engine::error::{Logged, cause_chain};
-use hoist_plan::operations::revision::going_back::{self, FailedRelease, Return};
+use hoist_plan::Intent;
+use hoist_plan::operations::revision::going_back::{self, FailedRelease, Reloads, Return};
 use hoist_plan::operations::revision::{self, Revision};
 use hoist_plan::resources::project_files;
-use hoist_plan::{Action, Intent};
 
 /// What a release is about to change.
 pub(super) struct Attempt {
     before: Observation,
     /// Also those that an interrupted run has changed, which may need no step.
     services: BTreeSet<String>,
-    /// The sources of bind mounts whose former content the hosts lose.
-    files: Vec<String>,
+    /// Those of them that have steps.
+    touched: BTreeSet<String>,
 }
 
 impl Attempt {
     pub fn of<S>(planned: &Planned<S>, before: &Observation) -> Attempt {
-        let files = planned.plan.steps.iter().filter_map(|step| match &step.action {
-            Action::CopyFiles {
-                source, is_new: false, ..
-            } => Some(format!("`{}`", project_files::shown(source))),
-            _ => None,
-        });
         Attempt {
             before: before.clone(),
             services: &planned.touched() | &planned.covered,
-            files: files.collect(),
+            touched: planned.touched(),
         }
     }
 }
@@ -80,9 +76,6 @@ impl Run<'_> {
                 hooks.join(", ")
             ));
         }
-        if !attempt.files.is_empty() {
-            sentences.push(format!("the hosts keep the new files of {}", attempt.files.join(", ")));
-        }
         self.operator.events.add_to_error(sentences.join("; "));
         true
     }
@@ -105,17 +98,22 @@ impl Run<'_> {
         let (Some(to), Some(lock)) = (release.former_revision(), self.lock) else {
             return Ok(None);
         };
-        let back = release.plan_return(to, &revisions::load(&session.project, to)?);
+        let former = revisions::load(&session.project, to)?;
+        let mut back = release.plan_return(to, &former);
+        let (sources, about_files) = self.take_files_back(&release, &back).await;
+        let reloads = release.reloads(&back, &former, &sources, &attempt.touched);
+        back.services.extend(reloads.keys().cloned());
         lock.keep_failure(error, Some(back.clone())).await;
         let others = if back.staying.is_empty() { "" } else { " other" };
         let mut sentences = vec![format!("all{others} services are those of revision {}", to.number)];
+        sentences.extend(about_files);
         if !back.services.is_empty() {
             let names = listed(&back.services);
             (self.operator.events).note(format!(
                 "the release has failed; restoring {names} to revision {}",
                 to.number
             ));
-            self.restore(session, &after, to, &all, &back.services).await?;
+            self.restore(session, &after, to, &all, &back.services, reloads).await?;
             let is_former = |name: &String| to.applied.services.contains_key(name);
             let (restored, removed): (BTreeSet<_>, _) = back.services.iter().cloned().partition(is_former);
             for (verb, services) in [("restored", restored), ("removed, with their logs", removed)] {
@@ -126,6 +124,31 @@ impl Run<'_> {
         }
         sentences.splice(..0, back.explain_staying());
         Ok(Some(sentences))
+    }
+
+    /// Returns the sources of bind mounts that may have their former files again, and a sentence about each source.
+    async fn take_files_back(&self, release: &FailedRelease<'_>, back: &Return) -> (Vec<PathBuf>, Vec<String>) {
+        let (mut sources, mut sentences) = (Vec::new(), Vec::new());
+        let Some(context) = &self.so_far.context else {
+            return (sources, sentences);
+        };
+        let held = std::mem::take(&mut *context.started.files.lock());
+        // The reverse of the order of the steps.
+        for (source, copies) in held.into_iter().rev() {
+            let shown = project_files::shown(&source);
+            if let Some(service) = release.needs_new_files(back, &source) {
+                sentences.push(format!("the hosts keep the new files of `{shown}` for `{service}`"));
+                continue;
+            }
+            sentences.push(
+                match Box::pin(bind_copies::former::take_back(context, &source, copies)).await {
+                    Ok(()) => format!("`{shown}` has its former content"),
+                    Err(error) => format!("`{shown}` does not have its former content: {}", cause_chain(&error)),
+                },
+            );
+            sources.push(source);
+        }
+        (sources, sentences)
     }
 
     /// Finds the return of an earlier command. Makes no call while the services are those of the last revision.
@@ -159,7 +182,10 @@ impl Run<'_> {
             "a failed release has not finished restoring {names} to revision {}",
             to.number
         ));
-        match self.restore(session, observed, &to, &all, &services).await {
+        match self
+            .restore(session, observed, &to, &all, &services, Reloads::new())
+            .await
+        {
             Ok(()) => self.so_far.changes += services.len(),
             Err(failure) => events.warn(format!("the former version is not back: {}", reasons(&failure))),
         }
@@ -172,10 +198,14 @@ impl Run<'_> {
         to: &Revision,
         all: &[Revision],
         services: &BTreeSet<String>,
+        reloads: Reloads,
     ) -> Result<(), DeployError> {
         let (project, operator) = (&*session.project, &self.operator);
         let mut former = Restorable::of(to, all, project, operator, &session.pool.engines, false).await?;
         former.limit_to(services, revision::running(observed).into_keys());
+        if let Intent::Restore { reloads: of_intent, .. } = &mut former.intent {
+            *of_intent = reloads;
+        }
         former.project.environment = project.environment.clone();
         let project = Arc::new(former.project.clone());
         let mut run = Run::new(Command::new(&project, operator, None, ""), &former, self.lock)?;

@@ -1,10 +1,12 @@
-//! Remembers what the steps of a command have started, for the stages that judge and undo a release.
+//! Remembers what the steps of a command have started and replaced, for the stages that judge and undo a release.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use crate::steps::bind_copies::former::FormerCopy;
 use hoist_engine::observation::ObservedTask;
 
 #[derive(Default)]
@@ -13,6 +15,8 @@ pub(crate) struct Started {
     pub replicas: Mutex<BTreeMap<String, Option<NewReplicas>>>,
     /// Such as `` `pre_start[0]` of `web` ``.
     pub hooks: Mutex<Vec<String>>,
+    /// What the hosts had before, by the source of a bind mount.
+    pub files: Mutex<BTreeMap<PathBuf, Vec<FormerCopy>>>,
 }
 
 /// The replicas of a new version without a healthcheck.

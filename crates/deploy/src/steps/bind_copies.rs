@@ -5,6 +5,7 @@
 
 mod checkout;
 pub mod copied_files;
+pub(crate) mod former;
 mod manifest;
 pub mod saved_copy;
 
@@ -95,17 +96,20 @@ pub(crate) async fn update(context: &StepContext, name: &Path, hosts: &[String])
     // A host that could not be prepared is reported elsewhere.
     let updates: Vec<_> = hosts
         .iter()
-        .filter_map(|host| Some(update_host(context, context.engine(host).ok()?, name, source, checkout)))
+        .filter_map(|host| context.engine(host).ok())
+        .map(|engine| with_copy(context, engine, name, source, checkout, async |copy| copy.run().await))
         .collect();
     join_all(updates).await.into_iter().collect()
 }
 
-async fn update_host(
+/// Opens the copy of a source on a host for `work`.
+async fn with_copy(
     context: &StepContext,
     engine: &Engine,
     name: &Path,
     source: &BindSource,
     checkout: &Checkout,
+    work: impl AsyncFnOnce(MirrorUpdate<'_>) -> Result<(), StepError>,
 ) -> Result<(), StepError> {
     let (root, inner) = place(&context.project.name, name);
     let folder = engine.open_folder(&root, true).await?;
@@ -118,7 +122,7 @@ async fn update_host(
         source,
         checkout,
     };
-    let updated = update.run().await;
+    let updated = work(update).await;
     let closed = folder.close().await;
     updated?;
     Ok(closed?)
@@ -259,26 +263,8 @@ impl MirrorUpdate<'_> {
     async fn apply(&self, manifest: &mut Manifest, changes: Changes) -> Result<(), StepError> {
         let kept_folders = self.check(manifest, &changes).await?;
         Box::pin(self.set_aside(&manifest.replaced_data(&changes, self.checkout))).await?;
-        for (source, version) in &mut manifest.versions {
-            version.take_if(|_| changes.keys().any(|name| name.starts_with(source)));
-        }
-        manifest.pending.extend(changes.clone());
-        manifest.write(self.folder).await?;
-        // In reverse order, the content of a folder is handled before the folder itself.
-        for (name, new) in changes.iter().rev() {
-            self.context.check_interrupt()?;
-            let copy = below(TREE, name);
-            let goes_with_parent = name
-                .parent()
-                .is_some_and(|parent| changes.get(parent) == Some(&None) && !manifest.may_hold_data(parent));
-            let stays_folder = new.as_ref().is_some_and(|new| new.state.kind == FileKind::Folder);
-            let has_data = !stays_folder && kept_folders.contains(name) && self.folder.has_files(&copy).await?;
-            match new {
-                Some(_) if has_data => return Err(self.conflict(name)),
-                None if !has_data && !goes_with_parent => self.folder.delete(&copy).await?,
-                _ => {}
-            }
-        }
+        Box::pin(self.hold_former(manifest, &changes)).await?;
+        self.begin(manifest, &changes, &kept_folders).await?;
         let mut files = Vec::new();
         for (name, new) in changes {
             manifest.pending.remove(&name);
@@ -306,6 +292,36 @@ impl MirrorUpdate<'_> {
             manifest.entries.insert(name, new);
         }
         Ok(self.folder.send(files).await?)
+    }
+
+    /// Marks the changes as begun, and deletes what has no new version.
+    async fn begin(
+        &self,
+        manifest: &mut Manifest,
+        changes: &Changes,
+        kept_folders: &BTreeSet<PathBuf>,
+    ) -> Result<(), StepError> {
+        for (source, version) in &mut manifest.versions {
+            version.take_if(|_| changes.keys().any(|name| name.starts_with(source)));
+        }
+        manifest.pending.extend(changes.clone());
+        manifest.write(self.folder).await?;
+        // In reverse order, the content of a folder is handled before the folder itself.
+        for (name, new) in changes.iter().rev() {
+            self.context.check_interrupt()?;
+            let copy = below(TREE, name);
+            let goes_with_parent = name
+                .parent()
+                .is_some_and(|parent| changes.get(parent) == Some(&None) && !manifest.may_hold_data(parent));
+            let stays_folder = new.as_ref().is_some_and(|new| new.state.kind == FileKind::Folder);
+            let has_data = !stays_folder && kept_folders.contains(name) && self.folder.has_files(&copy).await?;
+            match new {
+                Some(_) if has_data => return Err(self.conflict(name)),
+                None if !has_data && !goes_with_parent => self.folder.delete(&copy).await?,
+                _ => {}
+            }
+        }
+        Ok(())
     }
 
     /// Fails if a container has written one of the files. Then nothing changes, because a mix of

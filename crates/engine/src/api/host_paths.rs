@@ -4,6 +4,8 @@
 //! image. They also create the missing source of a `binds` entry when a client reads files of the
 //! container, even if it never ran.
 
+mod excerpt;
+
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
@@ -12,6 +14,7 @@ use futures_util::stream::BoxStream;
 use futures_util::{Stream, StreamExt};
 use sha2::{Digest, Sha256};
 
+pub use self::excerpt::Excerpt;
 use super::containers::UploadedFile;
 use crate::copy::local_files::{FileOwner, FileState, below};
 use crate::copy::volume_copy::COPY_TIMEOUT;

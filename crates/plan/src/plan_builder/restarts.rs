@@ -34,6 +34,9 @@ impl PlanBuilder<'_> {
         if self.intent.replaces_all(service) {
             return Some("requested".to_owned());
         }
+        if self.intent.reload(service).is_some() {
+            return Some("a mounted file went back".to_owned());
+        }
         let service = self.project.services.get(service)?;
         let partner = shared_host::partners(service).find(|partner| shared_host::gets_new_container(self, partner));
         if let Some(partner) = partner {
@@ -123,9 +126,10 @@ impl PlanBuilder<'_> {
             _ => running.map(replacement::kept_labels).unwrap_or_default(),
         };
         all.extend(self.restarts_with(service, running));
-        let files = self
-            .single_files(service)
-            .or_else(|| running?.get(labels::MOUNTED_FILES).cloned());
+        let files = match self.intent.reload(&service.name) {
+            Some(former) => former.clone(),
+            None => (self.single_files(service)).or_else(|| running?.get(labels::MOUNTED_FILES).cloned()),
+        };
         all.extend(files.map(|digest| (labels::MOUNTED_FILES.to_owned(), digest)));
         all
     }

@@ -107,6 +107,13 @@ pub fn sources(project: &Project) -> BTreeMap<PathBuf, bool> {
     all
 }
 
+/// Returns whether a service mounts a source, a part of it, or a folder around it.
+pub(crate) fn mounts(project: &Project, service: &Service, source: &Path) -> bool {
+    let path = |source: &Path| PathBuf::from(on_host(&project.name, source));
+    let mut mounted = service.mounts.iter().filter_map(|mount| copied(project, mount));
+    mounted.any(|other| path(&other).starts_with(path(source)) || path(source).starts_with(path(&other)))
+}
+
 /// Returns a digest of the single files that a service mounts. A running container keeps the
 /// former version of such a file, so it must be replaced.
 pub(crate) fn single_files(project: &Project, service: &Service, observed: &Observation) -> Option<String> {

@@ -229,3 +229,53 @@ fn later_command_wins_and_containers_return() {
     later_command_wins_over_a_slow_build(&project);
     closes_a_port_and_returns_after_a_crash_and_a_reboot(&project);
 }
+
+const MOUNTS: &str = "
+x-hosts: {lab: {count: 1, local: {image: hoist-test-host}}}
+x-all: &all {image: busybox, init: true, command: [sh, /start]}
+services:
+  proxy: {<<: *all, volumes: ['./start:/start:ro']}
+  local: {<<: *all, volumes: ['./start:/start:ro'], ports: ['127.0.0.1:8000:80']}
+  site: {<<: *all, command: [sleep, 1d], volumes: ['./pages:/m/pages:ro', './code:/m/code']}";
+
+#[test]
+fn failed_release_takes_mounted_files_back() {
+    let project = project("mounted", MOUNTS);
+    let shell = |script: &str| {
+        run(Command::new("sh").args(["-ec", script]).current_dir(project.folder())).succeeds();
+    };
+    let mounted = || {
+        let script = "cd /m; find . | sort | xargs stat -c '%N %a %u'; find . -type f | sort | xargs cat";
+        project.hoist(&["exec", "site", "sh", "-c", script])
+    };
+    shell(
+        "echo 'cp /start /read; exec sleep 1d' >start
+        for name in pages code; do
+          mkdir -p $name/old; echo old >$name/old/file; ln -s old/file $name/link; chown -R 1234 $name/old
+        done
+        for number in $(seq 60); do echo one >pages/$number; done; echo one >code/main",
+    );
+    git(&project, &["init"]);
+    commit(&project, "Start");
+    project.hoist(&["up"]);
+    project.hoist(&["exec", "site", "sh", "-c", "echo data >/m/code/upload"]);
+    let before = mounted();
+
+    shell(
+        "echo 'echo no such directive; exit 3' >start
+        for name in pages code; do rm -r $name/old $name/link; mkdir $name/new; echo new >$name/new/file; done
+        for number in $(seq 60); do echo two >pages/$number; done; echo two >code/main; chmod 600 code/main",
+    );
+    commit(&project, "Break the start");
+    for _ in 0..2 {
+        let words = ["no such directive", "`./start` has its former content"];
+        project.run(&["up"]).fails(40, &words);
+        assert_eq!(mounted(), before);
+        for service in ["proxy", "local"] {
+            assert_has(&project.hoist(&["exec", service, "cat", "/read"]), &["exec sleep 1d"]);
+        }
+        project.hoist(&["status"]);
+    }
+    git(&project, &["revert", "--no-edit", "HEAD"]);
+    assert_has(&project.hoist(&["plan"]), &["3 services up to date"]);
+}

@@ -104,6 +104,7 @@ pub(crate) fn intent_of(former: &Project, revision: &Revision) -> Intent {
         replicas: services.iter().filter_map(replicas).collect(),
         images: services.iter().filter_map(image).collect(),
         only: BTreeSet::new(),
+        reloads: [].into(),
     }
 }
 

@@ -1,19 +1,24 @@
 //! Decides which services a failed release restores, and which must keep their new version.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
 use super::{FailedChange, FailedResult, Revision, running};
 use crate::operations::in_service;
 use crate::plan_builder::readiness;
-use crate::resources::images;
+use crate::resources::{images, project_files};
 use crate::running_service::RunningService;
 use crate::{Readiness, databases};
 use hoist_compose::jobs::BACKUP;
 use hoist_compose::model::{Project, Service};
 use hoist_engine::observation::TaskState;
-use hoist_engine::{ImageName, Observation};
+use hoist_engine::{ImageName, Observation, labels};
+
+/// The services whose replicas must start again because their mounted files went back, each with its former
+/// [`labels::MOUNTED_FILES`].
+pub type Reloads = BTreeMap<String, Option<String>>;
 
 /// What follows a failed release. Its record has it, so that the next command can complete it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,6 +78,12 @@ pub fn differing(revision: &Revision, observed: &Observation) -> BTreeSet<String
     recorded.keys().chain(now.keys()).filter(differs).cloned().collect()
 }
 
+fn mounted_files<'a>(running: &RunningService<'a>) -> Option<&'a String> {
+    let of_container = || Some(&running.first_container()?.labels);
+    let all = running.service.map(|found| &found.labels).or_else(of_container)?;
+    all.get(labels::MOUNTED_FILES)
+}
+
 impl FailedRelease<'_> {
     /// Returns the revision that the release has left. A first deployment has none.
     pub fn former_revision(&self) -> Option<&Revision> {
@@ -106,6 +117,44 @@ impl FailedRelease<'_> {
             services,
             staying,
         }
+    }
+
+    /// Returns a service that mounts a source and keeps running in its new version.
+    pub fn needs_new_files<'r>(&self, back: &'r Return, source: &Path) -> Option<&'r String> {
+        let running = back.staying.iter().filter(|(_, stay)| **stay != Stay::RunsOnce);
+        running.map(|(name, _)| name).find(|name| {
+            let service = self.project.services.get(*name);
+            service.is_some_and(|service| project_files::mounts(self.project, service, source))
+        })
+    }
+
+    /// Returns the services whose replicas may have read the new files of these sources at their start. Other replicas
+    /// keep running, as they did when the files changed. `touched`: the services that the release had steps for.
+    pub fn reloads(&self, back: &Return, former: &Project, sources: &[PathBuf], touched: &BTreeSet<String>) -> Reloads {
+        let mut reloads = Reloads::new();
+        for (name, service) in &former.services {
+            let (then, now) = (
+                RunningService::of(self.before, name),
+                RunningService::of(self.after, name),
+            );
+            let has_started = match now.service {
+                Some(found) => self.after.tasks.iter().any(|task| {
+                    task.service_id == found.id && self.before.tasks.iter().all(|known| known.id != task.id)
+                }),
+                None => touched.contains(name),
+            };
+            let label = mounted_files(&then);
+            if (has_started || label != mounted_files(&now))
+                && sources
+                    .iter()
+                    .any(|source| project_files::mounts(former, service, source))
+                && readiness(former, service) != Readiness::Completed
+                && !back.staying.contains_key(name)
+            {
+                reloads.insert(name.clone(), label.cloned());
+            }
+        }
+        reloads
     }
 
     fn why_stay(&self, service: &Service, revision: &Revision) -> Option<Stay> {
