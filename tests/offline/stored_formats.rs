@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hoist_engine::audit::AuditRecord;
 use hoist_engine::{acme, alerts, jobs, labels};
 use hoist_plan::ingress::ClaimedRoute;
+use hoist_plan::operations::revision::{FailedChange, Revision};
 use serde_json::{Value, json};
 
 fn assert_whole<T: serde::Serialize + serde::de::DeserializeOwned>(stored: &Value) {
@@ -22,6 +24,9 @@ fn check(kind: &str, label: &str, value: &Value) -> bool {
         ("config", labels::ALERTS) => assert_whole::<alerts::Alerts>(&stored),
         ("config", labels::ACME) => assert_whole::<acme::Attempts>(&stored),
         ("secret", labels::ACME) if stored.is_object() => assert_whole::<acme::Certificate>(&stored),
+        ("content", "revision") => assert_whole::<Revision>(&stored),
+        ("content", "failed change") => assert_whole::<FailedChange>(&stored),
+        ("content", "audit record") => assert_whole::<AuditRecord>(&stored),
         ("content", "receivers") => assert_whole::<alerts::Receivers>(&stored),
         _ => return false,
     }
@@ -36,6 +41,7 @@ fn labels_of_real_pools_open_whole() {
         ("format-8", 7),
         ("70ba730c", 6),
         ("format-13", 4),
+        ("format-13-history", 3),
     ] {
         let sample = std::fs::read_to_string(format!("tests/offline/stored_formats/{name}.jsonl")).unwrap();
         let parse = |line| serde_json::from_str::<BTreeMap<String, BTreeMap<String, Value>>>(line).unwrap();

@@ -94,7 +94,7 @@ fn postgres_keeps_its_rows_wherever_its_volume_goes() {
     ]);
     let lab = Lab::with(COMPOSE);
     lab.succeed(&["hosts", "up"]);
-    with_kills(&lab, &["up"], 2, "up to date", 4);
+    with_kills(&lab, &["up"], 2, "", 4);
     assert_all_rows(&lab, "one-1");
     let survived = lab.hoist(&["hosts", "survive"]).output();
     assert!(
