@@ -97,13 +97,19 @@ fn encrypt(project: &Project, version: u8) {
         if version == 1 { "GONE=tuna-gone\n" } else { "" },
         format!("t{version}#"),
     );
+    // A pool refuses an unset variable.
+    let cut = if version > 0 && is_on_pool(project) {
+        "${tunacut:-}"
+    } else {
+        "$tunacut"
+    };
     for (file, text) in [
         ("db.txt", format!("marlin-text-{version}")),
         ("db.yaml", format!("word: marlin-yaml-{version}\n")),
         (".env", format!("FISH=marlin-env-{version}\nPART=tuna-part-{version}\n")),
         (
             "web.env",
-            format!("ONE='tuna$one-{version}'\nPIN={pin}\nCUT=a$tunacut\n{only_first}"),
+            format!("ONE='tuna$one-{version}'\nPIN={pin}\nCUT=a{cut}\n{only_first}"),
         ),
         ("whole.variables", format!("TWO=tuna-two-{version}\n")),
     ] {
@@ -133,6 +139,10 @@ secrets: {text: {file: db.txt}, yaml: {file: db.yaml}, env: {environment: FISH}}
     let without_key =
         |words: &str| project.run_with(&[("SOPS_AGE_KEY_FILE", "/nowhere")], &Vec::from_iter(words.split(' ')));
     let mut shown = String::new();
+    if is_on_pool(project) {
+        encrypt(project, 0);
+        shown += &run(project, "up").fails(11, &["web.env:3", "is not set"]).output();
+    }
     for version in [1, 2] {
         encrypt(project, version);
         without_key("up").fails(9, &["cannot decrypt"]);
@@ -168,7 +178,7 @@ secrets: {text: {file: db.txt}, yaml: {file: db.yaml}, env: {environment: FISH}}
             .stdout
             .contains("PLAIN: one → two")
     );
-    shown += &says(project, "rollback --to 1", &[]);
+    shown += &says(project, "rollback --to 1 --former-secrets", &[]);
     says(project, "exec -e PART a env", &["ONE=tuna$one-1", "PART=tuna-part-2"]);
     edit(project, "sleep 1d", "[sh, -c, 'cat /run/secrets/*; env; exit 1']");
     project.write("web.env", "NEW=tuna-new\n");

@@ -19,7 +19,11 @@ pub fn has_its_own_name_variables_and_data(project: &Project) {
     says(project, &format!("-p {}-staging ps", project.name), &["latest-staging"]);
     run(project, &format!("-p {}-staging up --wait", project.name)).fails(2, &["`--env staging`"]);
     // Both files name one tag.
-    says(project, "up", &["nothing to change", "--build"]);
+    if is_on_pool(project) {
+        says(project, "plan", &["sources changed"]);
+    } else {
+        says(project, "up", &["nothing to change", "--build"]);
+    }
     assert!(!says(project, "up --no-build", &["nothing to change"]).contains("--build"));
     assert_eq!(
         ok(project, "run --rm --no-deps web cat /version /data/migrated"),
@@ -49,7 +53,7 @@ pub fn inherited_settings_change_nothing(project: &Project) {
     edit(project, "\nservices:", &format!("\n{pool}\nservices:"));
     says(
         project,
-        "--env staging up",
+        "--env staging up --no-build",
         &["nothing to change", "`hoist --env staging hosts up`"],
     );
     assert_eq!((state(), project.hosts().len()), (expected, 2));
@@ -65,7 +69,7 @@ pub fn fixed_volumes_and_paths_are_refused(project: &Project) {
         "x-runtime: container",
         &format!("x-runtime: container, volumes: ['{path}:/host']"),
     );
-    ok(project, "up");
+    ok(project, "up --no-build");
     for command in ["plan", "up"] {
         run(project, &format!("--env staging {command}")).fails(12, &[&name, &path, "x-shared"]);
     }
@@ -91,7 +95,7 @@ pub fn fixed_volumes_and_paths_are_refused(project: &Project) {
     );
     run(project, "plan").fails(12, &["another environment"]);
     project.compose(&before);
-    ok(project, "up");
+    ok(project, "up --no-build");
     assert_eq!(ok(project, "exec web cat /data/migrated"), "1\n1");
 }
 

@@ -196,6 +196,8 @@ secrets: {{token: {{file: ./token}}}}
     assert!(!difference.contains("token of"), "{difference}");
 
     project.hoist(&["rollback", "--to", &first]);
+    assert_eq!(inside(), "onenote of onetoken of two");
+    project.hoist(&["rollback", "--to", &first, "--former-secrets"]);
     assert_eq!(container()["Image"], image);
     assert!(container()["Env"].to_string().contains("MOOD=calm"));
     assert_eq!(page()["Mode"]["Replicated"]["Replicas"], 1);

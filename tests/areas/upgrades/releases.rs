@@ -39,7 +39,7 @@ fn failed_and_stale_releases_are_noticed() {
         &[
             ("route", version_that_fails_its_route_replaces_nothing),
             ("slow", slow_version_loses_no_request),
-            ("hints", hints_undo_a_failed_release),
+            ("back", failed_release_undoes_itself),
             ("question", outage_needs_a_yes_on_a_terminal),
             ("ps", ps_shows_a_replica_that_is_not_replaced),
             ("run", run_keeps_what_was_rolled_back),
@@ -90,13 +90,13 @@ fn slow_version_loses_no_request(project: &Project) {
     assert!(!project.hosts()[0].docker(&["service", "ls"]).contains("trial"));
 }
 
-fn hints_undo_a_failed_release(project: &Project) {
+fn failed_release_undoes_itself(project: &Project) {
     write(project, "    deploy: {update_config: {order: stop-first}}");
     project.hoist(&["up"]);
     for (broken, code) in [(("FIRST", "exit 3"), 40), (("PAGE", "down"), 34)] {
         let up = project.run_with(&[broken, ("VERSION", "4")], &["up"]);
         up.exits(code);
-        assert_eq!(project.follow_hints(up, || serves(project, "1")), ["rollback"]);
+        assert!(serves(project, "1"), "{up}");
         assert!(project.hoist(&["plan"]).contains("nothing to do"));
     }
 }

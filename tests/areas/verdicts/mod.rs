@@ -78,6 +78,8 @@ fn hints_name_listeners_inherited_checks_and_owners() {
     web("0.0.0.0:8080");
     assert_has(lab.run("up --wait-timeout 25").error(), &["it listens on 0.0.0.0:8080"]);
 
+    // Only a first deployment may answer with 5xx.
+    lab.hoist("down");
     lab.project
         .write("answer", "HTTP/1.1 504 Gateway Time-out\r\nContent-Length: 0\r\n\r\n");
     file(

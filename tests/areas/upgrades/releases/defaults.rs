@@ -62,7 +62,7 @@ fn release_waits_for_its_migration_and_for_no_timer() {
         ],
     );
     assert_eq!(versions(), ["2\n"; 2]);
-    project.hoist(&["plan", "--exit-code"]);
+    project.run_with(&[("V", "2")], &["plan", "--exit-code"]).succeeds();
     project.hoist(&["status"]);
 
     assert_has(up("3").error(), &["pre_start"]);
