@@ -282,7 +282,9 @@ fn expired_ones_stop_and_go(shop: &Shop) {
     assert_has(&shop.hoist("preview-1", "plan"), &["preview-2", "expired"]);
     assert_has(&shop.hoist("preview-1", "up"), &["removed the expired preview"]);
     // The router with the stream still holds that network.
-    let is_left = |own: &String| own.contains("preview-2") && !own.starts_with("hoist-ingress_");
+    // The name of another preview's record may have a digest that begins with 2.
+    let is_left =
+        |own: &String| own.trim_prefix("hoist-preview-").contains("preview-2") && !own.starts_with("hoist-ingress_");
     assert_eq!(shop.traces().into_iter().find(is_left), None);
     assert_eq!(shop.page("preview-1"), SAVED);
 
