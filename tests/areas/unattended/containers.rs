@@ -7,7 +7,7 @@ use crate::shared::expect::assert_has;
 
 #[test]
 fn crashing_container_on_a_worker_sends_an_alert() {
-    let lab = Lab::new("containers", 2, 228);
+    let lab = Lab::new("containers", 2, 219);
     lab.write(
         "services:
   agent:

@@ -6,7 +6,8 @@ use std::path::PathBuf;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use crate::steps::bind_copies::former::FormerCopy;
+use crate::state::contents::bind_sources::FileEntry;
+use hoist_engine::Excerpt;
 use hoist_engine::observation::ObservedTask;
 
 #[derive(Default)]
@@ -17,6 +18,16 @@ pub(crate) struct Started {
     pub hooks: Mutex<Vec<String>>,
     /// What the hosts had before, by the source of a bind mount.
     pub files: Mutex<BTreeMap<PathBuf, Vec<FormerCopy>>>,
+}
+
+/// What one host had before the update of a bind mount's source.
+pub(crate) struct FormerCopy {
+    pub host: String,
+    /// The changes that undo the update. `None` deletes a path.
+    pub reverse: BTreeMap<PathBuf, Option<FileEntry>>,
+    /// The versions of the sources in the host's manifest.
+    pub versions: BTreeMap<PathBuf, Option<String>>,
+    pub files: Excerpt,
 }
 
 /// The replicas of a new version without a healthcheck.

@@ -2,7 +2,7 @@
 //!
 //! The hosts have only one copy of a source. So the command holds what it replaces or deletes, until it ends.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use futures_util::future::join_all;
@@ -12,21 +12,12 @@ use super::manifest::{Changes, Manifest};
 use super::{MirrorUpdate, with_copy};
 use crate::error::StepError;
 use crate::step_context::StepContext;
-use hoist_engine::Excerpt;
+use crate::step_context::started::FormerCopy;
 use hoist_engine::local_files::below;
 use hoist_plan::resources::project_files::TREE;
 
 /// With more files than this, it is usually quicker to read their whole source.
 const MOST_SINGLE_READS: usize = 50;
-
-/// What one host had before the update of a source.
-pub(crate) struct FormerCopy {
-    host: String,
-    /// The changes that undo the update.
-    reverse: Changes,
-    versions: BTreeMap<PathBuf, Option<String>>,
-    files: Excerpt,
-}
 
 impl MirrorUpdate<'_> {
     /// Reads what `changes` would replace or delete, if the command goes back after a failure.
