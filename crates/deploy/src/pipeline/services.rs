@@ -69,13 +69,12 @@ impl<'a> Run<'a> {
         let followed = executor::run(held, &plan.steps[following..closing], Target::Services(&mut on)).await;
         self.so_far.failed_records = on.failed_records.take();
         self.so_far.changes += handover::after(executed.is_ok(), followed, operator)? + executed?;
-        let counted = plan.images();
-        self.so_far.changes += self
-            .so_far
-            .built
-            .iter()
-            .filter(|image| !counted.contains(image))
-            .count();
+        // A build changes a pool only through the steps that take its image.
+        if session.project.hosts.is_empty() {
+            let counted = plan.images();
+            let built = self.so_far.built.iter();
+            self.so_far.changes += built.filter(|image| !counted.contains(image)).count();
+        }
         if self.so_far.changes == 0 && plan.is_empty() && plan.data_records.is_empty() && planned.services.is_empty() {
             return Ok(observed.clone());
         }
