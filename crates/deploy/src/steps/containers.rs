@@ -352,7 +352,8 @@ async fn failure(
         () if again_and_again => format!("its container keeps restarting (exit code {exit_code})"),
         () => {
             let health = state.health.as_ref().and_then(|health| health.status)?;
-            if health.to_string() != "unhealthy" {
+            // The engine also calls a container unhealthy that has exited and waits for its restart.
+            if health.to_string() != "unhealthy" || state.restarting == Some(true) {
                 return None;
             }
             let log = crate::wait::failure_log::of_container(context, engine, id).await;
