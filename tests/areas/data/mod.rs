@@ -81,10 +81,10 @@ fn postgres_keeps_its_rows_in_a_bind_mount() {
         0,
         "runs only on store-1, because of its volume `./data`",
     );
-    project.hoist(&["up"]);
+    says(&project, "up", 0, "only one replica can use volume `./data` at a time");
     add_rows(&project, "store-1");
     project.set("RELEASE", "2");
-    says(&project, "up", 0, "only one replica can use volume `./data` at a time");
+    project.hoist(&["up"]);
     add_rows(&project, "store-1");
     says(&project, "hosts drain store-1", 0, "cannot leave `store-1`");
     project.hoist(&["hosts", "activate", "store-1"]);

@@ -84,7 +84,7 @@ fn viewer_only_reads() {
     operator.compose(&(hosts.clone() + SERVICES));
     operator.write("other.yaml", &(hosts.clone() + OTHER));
     operator.hoist(&["up"]);
-    run(&mut operator.command_of(&other, &["-f", "other.yaml", "up"])).succeeds();
+    run(&mut operator.command_of(&other, &["-p", &other, "-f", "other.yaml", "up"])).succeeds();
     operator.hoist(&["run", "tick"]);
     let value = operator.hoist(&["viewer", "create", "ann"]);
     let mut viewer = Project::new(env!("CARGO_BIN_EXE_hoist"), "viewer");

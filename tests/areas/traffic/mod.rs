@@ -79,6 +79,7 @@ fn deployed() -> Shop {
     project.set("TOKEN", TOKEN);
     project.copy_folder(&Path::new(env!("CARGO_MANIFEST_DIR")).join("compose-examples/monitoring"));
     project.write("Dockerfile", include_str!("../../../provision/ingress/Dockerfile"));
+    project.write(".dockerignore", ".env");
     project.compose(include_str!("compose.yaml"));
     project
         .run_with(&[("TOKEN", "short")], &["up"])

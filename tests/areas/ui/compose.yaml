@@ -33,6 +33,10 @@ services:
     <<: *idle
     volumes: [data:/data]
     deploy: {placement: {constraints: [node.hostname == lab-3]}}
-  worker: {<<: *idle, depends_on: [db], command: [sh, -c, "${WORK:-sleep 3600}"]}
+  worker:
+    <<: *idle
+    depends_on: [db]
+    command: [sh, -c, "${WORK:-sleep 3600}"]
+    deploy: {update_config: {failure_action: pause}}
 volumes:
   data: {}
