@@ -98,12 +98,13 @@ impl Difference {
         let shown = |value: &str| (!value.is_empty()).then(|| one_line(value));
         (old != new).then(|| Difference {
             path: crate::visible::line(path),
-            values: match confidential::is_confidential(path, &[old.into(), new.into()]) {
-                true => Values::hidden(!old.is_empty(), !new.is_empty()),
-                false => Values::Changed {
+            values: if confidential::is_confidential(path, &[old.into(), new.into()]) {
+                Values::hidden(!old.is_empty(), !new.is_empty())
+            } else {
+                Values::Changed {
                     old: shown(old),
                     new: shown(new),
-                },
+                }
             },
             consequence,
         })

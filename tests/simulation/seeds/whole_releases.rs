@@ -232,7 +232,7 @@ volumes: {{data: {{}}}}"
             assert_eq!(run(pool, state, user, file(2, DIES), command).await, Ending::Succeeded);
             observed::settle(pool).await;
             assert_eq!(
-                Vec::from_iter(running(pool).into_keys()),
+                running(pool).into_keys().collect::<Vec<_>>(),
                 ["db of mysql:8.2", "worker of app:1"]
             );
             assert!(container_spec(pool, "migrate")["Image"].to_string().contains("app:2"));
@@ -249,7 +249,7 @@ fn failed_release_undoes_new_and_removed_services() {
         run_all_in(pool, state, &[(first, Command::Up), (second, Command::FailedUp)]).await;
         observed::settle(pool).await;
         assert_eq!(
-            Vec::from_iter(running(pool).into_keys()),
+            running(pool).into_keys().collect::<Vec<_>>(),
             ["mail of mail:1", "web of app:1"]
         );
     });
@@ -412,7 +412,7 @@ fn password_that_is_no_longer_set_is_refused() {
         let Err(DeployError::Plan(errors)) = plan(pool, state, file("SECRET_KEY, DEBUG")).await else {
             panic!("it is not refused");
         };
-        let errors = Vec::from_iter(errors.iter().map(|located| located.error.to_string()));
+        let errors: Vec<_> = errors.iter().map(|located| located.error.to_string()).collect();
         assert_eq!(
             errors,
             ["the variable `SECRET_KEY` is not set, so service `web` would lose it"]
@@ -458,7 +458,7 @@ fn commands_that_wait_for_the_lock_keep_their_order() {
             .values()
             .map(|revision| observed::text(&observed::content(revision)["user"]));
         assert_eq!(
-            Vec::from_iter(users),
+            users.collect::<Vec<_>>(),
             [1, 2, 3, 4, 5].map(|number| format!("pipeline-{number}"))
         );
         let configs = pool.with(|state| observed::of_cluster(state, "/configs")).unwrap();

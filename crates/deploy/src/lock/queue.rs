@@ -49,14 +49,14 @@ impl<'a> Queue<'a> {
     /// Returns a command that has waited longer. Keeps the own ticket valid.
     pub async fn earlier_command(&mut self) -> Result<Option<Holder>, EngineError> {
         let tickets = self.tickets().await?;
-        let own = tickets
+        let position = tickets
             .iter()
             .position(|ticket| Holder::of_labels(&ticket.labels) == *self.waiter);
-        match (own, &mut self.ticket) {
-            (Some(own), Some((_, renewed))) if renewed.elapsed() >= RENEWAL => {
+        match (position, &mut self.ticket) {
+            (Some(position), Some((_, renewed))) if renewed.elapsed() >= RENEWAL => {
                 *renewed = Instant::now();
                 self.manager
-                    .relabel_config(&tickets[own], &tickets[own].labels)
+                    .relabel_config(&tickets[position], &tickets[position].labels)
                     .await
                     .logged();
             }
@@ -64,7 +64,7 @@ impl<'a> Queue<'a> {
             // This machine has slept, for example.
             (None, _) => self.ticket = None,
         }
-        for ticket in &tickets[..own.unwrap_or(tickets.len())] {
+        for ticket in &tickets[..position.unwrap_or(tickets.len())] {
             self.first.take_if(|(seen, _)| seen != ticket);
             let (_, since) = self.first.get_or_insert_with(|| (ticket.clone(), Instant::now()));
             let earlier = Holder::of_labels(&ticket.labels);
@@ -88,10 +88,14 @@ impl<'a> Queue<'a> {
             .map_or(1, |last| number(last).saturating_add(1));
         while self.ticket.is_none() {
             let name = object_name(&format!("hoist-queue-{}-{next}", self.project));
-            let mut own: BTreeMap<String, String> = self.waiter.labels();
-            own.insert(labels::LOCK_QUEUE.to_owned(), self.project.to_owned());
-            own.insert(labels::LOCK_QUEUE_NUMBER.to_owned(), next.to_string());
-            let is_taken = match self.manager.create_config(&name, &own, b"See the labels.\n").await {
+            let mut ticket_labels: BTreeMap<String, String> = self.waiter.labels();
+            ticket_labels.insert(labels::LOCK_QUEUE.to_owned(), self.project.to_owned());
+            ticket_labels.insert(labels::LOCK_QUEUE_NUMBER.to_owned(), next.to_string());
+            let is_taken = match self
+                .manager
+                .create_config(&name, &ticket_labels, b"See the labels.\n")
+                .await
+            {
                 Ok(_) => true,
                 // The answer to a first attempt may have been lost.
                 Err(error) if error.is_conflict() => {

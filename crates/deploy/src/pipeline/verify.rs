@@ -6,13 +6,12 @@ use futures_util::future::join_all;
 
 use super::planner::Sequence;
 use super::{Planned, Run};
-use crate::error::{DeployError, StepError, StepFailure};
-use crate::event::ServiceProgress;
+use crate::error::{DeployError, StepError};
 use crate::session::Session;
 use crate::step_context::StepContext;
 use crate::steps::images::private;
 use crate::wait::address_probe::ProbeOutcome;
-use crate::wait::{failure_log, lifetime, routers, routes, running};
+use crate::wait::{failure_log, failures, lifetime, routers, routes, running};
 use hoist_engine::{Observation, labels};
 use hoist_plan::Intent;
 
@@ -124,23 +123,7 @@ async fn all_serve(
         (name.as_str(), routes::until_served(context, name, found).await)
     });
     let (own, others) = tokio::join!(join_all(own), join_all(others));
-    let mut failed = Vec::new();
-    for (service, outcome) in own.into_iter().chain(others) {
-        match outcome {
-            Ok(()) => {}
-            Err(error @ StepError::Interrupted) => return Err(error.of_service(service)),
-            Err(error) => {
-                let (reason, log) = (error.reason(), error.log().to_vec());
-                context.report_progress(service, ServiceProgress::Failed { reason, log });
-                let subject = format!("service `{service}`");
-                failed.push(StepFailure { subject, error });
-            }
-        }
-    }
-    if failed.is_empty() {
-        let routing = Box::pin(routers::until_all_route(context, &routed)).await;
-        return routing.map_err(|error| error.of_service(hoist_plan::ingress::NAME));
-    }
-    let skipped = Vec::new();
-    Err(DeployError::Steps { failed, skipped })
+    failures::report(context, own.into_iter().chain(others))?;
+    let routing = Box::pin(routers::until_all_route(context, &routed)).await;
+    routing.map_err(|error| error.of_service(hoist_plan::ingress::NAME))
 }

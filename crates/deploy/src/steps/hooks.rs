@@ -111,8 +111,9 @@ pub(crate) async fn pre_stop(context: &StepContext, engine: &Engine, id: &str) -
     if container.state.as_ref().and_then(|state| state.running) != Some(true) {
         return Ok(());
     }
-    let own = container.config.as_ref().and_then(|config| config.labels.as_ref());
-    let service = own.and_then(|own| own.get(labels::SERVICE)).map_or(id, String::as_str);
+    let service = (container.config.as_ref())
+        .and_then(|config| config.labels.as_ref()?.get(labels::SERVICE))
+        .map_or(id, String::as_str);
     for command in commands(context, &container, |service| &service.pre_stop).await {
         match run(context, engine, id, (service, "pre_stop"), &command).await {
             Ok(()) => {}

@@ -8,9 +8,8 @@ use futures_util::future::join_all;
 use tokio::time::Instant;
 
 use super::condition::keeps_running;
-use super::{converge, failure_log, swarm_update};
-use crate::error::{DeployError, StepError, StepFailure};
-use crate::event::ServiceProgress;
+use super::{converge, failure_log, failures, swarm_update};
+use crate::error::{DeployError, StepError};
 use crate::step_context::StepContext;
 use crate::step_context::started::NewReplicas;
 use hoist_engine::Observation;
@@ -69,24 +68,7 @@ pub(crate) async fn watch(
             }
         }
     });
-    let mut failed = Vec::new();
-    for (service, outcome) in all.keys().zip(join_all(watches).await) {
-        match outcome {
-            Ok(()) => {}
-            Err(error @ StepError::Interrupted) => return Err(error.of_service(service)),
-            Err(error) => {
-                let (reason, log) = (error.reason(), error.log().to_vec());
-                context.report_progress(service, ServiceProgress::Failed { reason, log });
-                let subject = format!("service `{service}`");
-                failed.push(StepFailure { subject, error });
-            }
-        }
-    }
-    if failed.is_empty() {
-        return Ok(());
-    }
-    let skipped = Vec::new();
-    Err(DeployError::Steps { failed, skipped })
+    failures::report(context, all.keys().map(String::as_str).zip(join_all(watches).await))
 }
 
 async fn of_tasks(

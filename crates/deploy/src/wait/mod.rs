@@ -7,6 +7,7 @@ pub(crate) mod condition;
 pub(crate) mod converge;
 pub(crate) mod failure_log;
 pub(crate) mod failure_reason;
+pub(crate) mod failures;
 pub(crate) mod jobs;
 pub(crate) mod lifetime;
 pub(crate) mod old_replicas;

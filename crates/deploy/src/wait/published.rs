@@ -204,9 +204,10 @@ fn of_port(host: &str, port: u16, protocol: &str) -> PublishedAddress {
     };
     let tcp = protocol == "tcp";
     PublishedAddress {
-        url: match tcp {
-            true => format!("{shown}:{port}"),
-            false => format!("{shown}:{port}/{protocol}"),
+        url: if tcp {
+            format!("{shown}:{port}")
+        } else {
+            format!("{shown}:{port}/{protocol}")
         },
         at: None,
         probe: tcp.then(|| Probe {

@@ -94,7 +94,10 @@ pub(crate) fn intent_of(former: &Project, revision: &Revision) -> Intent {
     // Revisions count the containers of global services too, but these cannot be scaled.
     let is_global = |name: &String| former.services.get(name).is_some_and(service_changes::is_global);
     let replicas = |(name, applied): (&String, &AppliedService)| {
-        Some((name.clone(), applied.replicas.filter(|_| !is_global(name))?))
+        if is_global(name) {
+            return None;
+        }
+        Some((name.clone(), applied.replicas?))
     };
     let image = |(name, applied): (&String, &AppliedService)| {
         let image = applied.image.as_deref()?;
