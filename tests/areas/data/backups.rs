@@ -229,7 +229,7 @@ fn saved_pool_is_restored_onto_other_hosts() {
         std::fs::remove_file(new.path(file)).unwrap();
     }
     of_shop(&["rollback", "--to", "1", "--dry-run"]);
-    of_shop(&["rollback", "--to", "1"]);
+    of_shop(&["rollback", "--to", "1", "--former-secrets"]);
     assert_eq!(pages(&new), ["1", "1", "1"]);
     assert_eq!(inside_replica(&new, "web", contents), expected(1));
     assert_eq!(
