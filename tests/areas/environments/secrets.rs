@@ -76,7 +76,7 @@ secrets: {db: {x-command: sh vault '$$HOME; x'}, unused: {x-command: 'false'}}",
         .exits(0);
     assert_eq!(content("a"), "bmV3");
     edit(project, "sh ask '$$HOME; x'", "echo now");
-    ok(project, "rollback --to 1");
+    ok(project, "rollback --to 1 --former-secrets");
     assert_eq!(
         (["a", "b"].map(content), calls()),
         (

@@ -222,6 +222,8 @@ fn builds_are_used(tag: &str, containerd: bool, number: u8) {
     let hosts = mixed_hosts(&project);
     let [lab, old] = &hosts[..] else { panic!("two hosts") };
     project.write("version", "1");
+    // The login comes later, and is no source.
+    project.write(".dockerignore", "docker");
     assert!(project.stderr_of(1, &["push"]).contains("no build for linux/386"));
 
     let version = |words: &[&str]| {
