@@ -40,6 +40,7 @@ impl CiSession {
                 ),
             })?;
         settings.is_viewer = credentials.iter().any(Credentials::is_of_viewer);
+        settings.viewed = credentials.iter().find_map(super::viewed::ViewedPool::of);
         // Their results would be lost with the state directory.
         if matches!(command, Own::Ci(_) | Own::Context(_) | Own::Pki(_)) && !settings.is_viewer {
             let command = command.name();

@@ -7,21 +7,22 @@
 //! 3. `.env` in the current folder, or in the folder of the named file
 //! 4. `.env` in the project's folder
 //!
-//! This module does not read Compose files.
+//! This module does not load Compose files. It reads only the keys that decide which files count.
 
 mod environments;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use self::environments::Originals;
 use super::error::CliError;
 use super::fetch::EnvFiles;
 use super::settings::Settings;
 use hoist_compose::dotenv::{self, Variables};
 use hoist_compose::load::FileReader;
 use hoist_compose::model::Encrypted;
-use hoist_compose::overlay::{Overlay, preview};
-use hoist_compose::{Diagnostic, LoadRequest, Stages};
+use hoist_compose::overlay::{Overlay, preview, siblings};
+use hoist_compose::{Diagnostic, LoadRequest, Project, Stages, private_files};
 
 /// The names of Compose files, in Docker Compose's order of preference.
 const NAMES: [&str; 4] = [
@@ -58,10 +59,39 @@ pub struct ProjectFiles {
     pub overridden: BTreeMap<String, PathBuf>,
     /// What `--env` has added.
     pub overlay: Option<Overlay>,
-    pub originals: environments::Originals,
+    pub originals: Originals,
+    /// The override file that was found next to the Compose file, and not named.
+    pub found_override: Option<PathBuf>,
+    /// The same, if it is left out because the project has a pool.
+    pub unread_override: Option<PathBuf>,
+    /// The variables that only the project's environment files set, each with its file.
+    from_env_files: BTreeMap<String, PathBuf>,
+    /// The variables that those of `--env` set.
+    of_environment: BTreeSet<String>,
 }
 
 impl ProjectFiles {
+    /// Adds the files with secrets that the loader does not know: `.env`, and those of all other deployments of the
+    /// same folder.
+    pub fn add_private_files(&self, project: &mut Project) {
+        if project.hosts.is_empty() {
+            return;
+        }
+        let environments = self.originals.environments();
+        let overlays = environments.iter().flat_map(|name| self.originals.overlays(name));
+        let files = &mut project.private_files;
+        for text in overlays
+            .chain(self.found_override.clone())
+            .filter_map(|file| text_of(&file))
+        {
+            files.extend(private_files::in_text(&text, &self.directory));
+        }
+        files.extend(self.originals.env_files.iter().cloned());
+        let versions = (files.iter()).flat_map(|file| environments.iter().flat_map(|name| siblings(file, name)));
+        let versions: Vec<PathBuf> = versions.filter(|file| file.is_file()).collect();
+        files.extend(versions);
+    }
+
     /// Returns the request that loads these texts of the files, with all services.
     pub fn request<'a>(
         &self,
@@ -89,13 +119,27 @@ impl ProjectFiles {
 /// There is no Compose file, an environment file is unreadable or malformed, or a variable has an
 /// invalid value.
 pub fn find(settings: &Settings, reader: &EnvFiles) -> Result<ProjectFiles, CliError> {
+    find_checked(settings, reader, Originals::check)
+}
+
+/// Does the same as [`find`] for an environment that may have no file yet.
+pub fn find_new(settings: &Settings, reader: &EnvFiles) -> Result<ProjectFiles, CliError> {
+    find_checked(settings, reader, |_, _, _| Ok(()))
+}
+
+/// `check` gets the name of the environment, and the word in the names of its files.
+fn find_checked(
+    settings: &Settings,
+    reader: &EnvFiles,
+    check: fn(&Originals, &str, &str) -> Result<(), CliError>,
+) -> Result<ProjectFiles, CliError> {
     let family = family(settings);
     if family == Some(preview::NAME) && has_previews(settings) {
         reader.withhold_from_preview();
     }
     let mut found = Search::new(settings, family, reader).run()?;
     if let Some((name, family)) = settings.env.as_ref().zip(family) {
-        found.originals.check(name, family)?;
+        check(&found.originals, name, family)?;
         let (base, overlays) = (
             Search::new(settings, None, reader).run()?,
             found.originals.overlays(family),
@@ -108,6 +152,8 @@ pub fn find(settings: &Settings, reader: &EnvFiles) -> Result<ProjectFiles, CliE
             base_files: found.files.len(),
             base_name: base.name,
             base_variables: base.variables,
+            inherited_variables: found.from_env_files.clone(),
+            own_variables: found.of_environment.clone(),
         });
         found.files.extend(overlays);
     }
@@ -156,6 +202,20 @@ pub fn own_variables(settings: &Settings) -> BTreeMap<String, String> {
     Search::new(settings, family(settings), &EnvFiles::default()).shell
 }
 
+/// Returns the text of a Compose file. A command that loads the file reports why there is none.
+fn text_of(file: &Path) -> Option<String> {
+    hoist_compose::source::text_of(super::fetch::read_bytes(file).ok()?).ok()
+}
+
+/// Returns whether a Compose file defines a pool.
+pub fn has_hosts(text: &str) -> bool {
+    let documents = hoist_compose::parse::parse(&hoist_compose::source::Source::new("", text).into());
+    documents
+        .iter()
+        .flatten()
+        .any(|document| document.get("x-hosts").is_some())
+}
+
 /// Returns whether a file's name means standard input.
 pub fn is_stdin(file: &Path) -> bool {
     file.as_os_str() == "-"
@@ -174,6 +234,10 @@ struct Search<'s> {
     warnings: Vec<String>,
     unset_variables: Vec<Diagnostic>,
     overridden: BTreeMap<String, PathBuf>,
+    found_override: Option<PathBuf>,
+    unread_override: Option<PathBuf>,
+    from_env_files: BTreeMap<String, PathBuf>,
+    of_environment: BTreeSet<String>,
 }
 
 impl<'s> Search<'s> {
@@ -189,6 +253,10 @@ impl<'s> Search<'s> {
             warnings: Vec::new(),
             unset_variables: Vec::new(),
             overridden: BTreeMap::new(),
+            found_override: None,
+            unread_override: None,
+            from_env_files: BTreeMap::new(),
+            of_environment: BTreeSet::new(),
         };
         // All previews have the same files, which therefore need the name.
         if let Some(name) = settings.env.clone().filter(|_| env == Some(preview::NAME)) {
@@ -221,7 +289,7 @@ impl<'s> Search<'s> {
                 .collect()
         };
         Ok(ProjectFiles {
-            originals: environments::Originals {
+            originals: Originals {
                 compose_files: absolute(&self.files),
                 env_files: absolute(&self.env_files),
             },
@@ -234,6 +302,10 @@ impl<'s> Search<'s> {
             warnings: self.warnings,
             unset_variables: self.unset_variables,
             overridden: self.overridden,
+            found_override: self.found_override,
+            unread_override: self.unread_override,
+            from_env_files: self.from_env_files,
+            of_environment: self.of_environment,
         })
     }
 
@@ -270,6 +342,8 @@ impl<'s> Search<'s> {
         self.env_files.clear();
         self.unset_variables.clear();
         self.overridden.clear();
+        self.from_env_files.clear();
+        self.of_environment.clear();
     }
 
     /// Adds the variables of the environment files that are known so far. Existing variables take
@@ -328,6 +402,15 @@ impl<'s> Search<'s> {
                 self.overridden.insert(name, file.clone());
             }
         }
+        for (file, text) in &base {
+            let names = dotenv::overrides("", text, &outside).into_keys();
+            let path = self.absolute(file);
+            (self.from_env_files).extend(names.map(|name| (name, path.clone())));
+        }
+        (self.of_environment).extend(newer.iter().flat_map(Variables::keys).cloned());
+        // An encrypted file that hides its names may set any of them.
+        let sets = |name: &str| self.of_environment.contains(name) || self.of_environment.contains(Encrypted::ALL);
+        (self.from_env_files).retain(|name, _| !self.shell.contains_key(name) && !sets(name.as_str()));
         for (name, value) in read {
             self.variables.entry(name).or_insert(value);
         }
@@ -357,8 +440,17 @@ impl<'s> Search<'s> {
                 continue;
             }
             self.choose(&found, "Compose files");
-            if self.settings.env.is_none() {
-                self.choose(&existing(OVERRIDES), "override files");
+            let overrides = existing(OVERRIDES);
+            self.found_override = overrides.first().cloned();
+            let Some(file) = overrides.first().filter(|_| self.settings.env.is_none()) else {
+                return Ok(());
+            };
+            // It has a developer's ports, mounts and debug settings.
+            let defines_pool = |file: &Path| text_of(file).is_some_and(|text| has_hosts(&text));
+            if defines_pool(&found[0]) && !defines_pool(file) {
+                self.unread_override = Some(file.clone());
+            } else {
+                self.choose(&overrides, "override files");
             }
             return Ok(());
         }

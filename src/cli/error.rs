@@ -319,8 +319,13 @@ fn hint_of(error: &DeployError) -> Option<String> {
         DeployError::NotReady { .. } => "run `hoist up` to start the hosts and prepare them".into(),
         DeployError::NoLeader { loss, .. } => loss.hint().into(),
         DeployError::NoRecovery(error) => error.hint(),
-        DeployError::PoolInUse { .. } => {
-            "remove these projects first (`hoist down`), or use `--force` to remove the hosts with their data".into()
+        DeployError::PoolInUse { projects, removals, .. } => {
+            let mut ways: Vec<String> = removals.iter().map(|command| format!("`{command}`")).collect();
+            if removals.len() < projects.len() {
+                ways.push("`down` in the folder of another one".to_owned());
+            }
+            let ways = ways.join(", ");
+            format!("remove these projects first ({ways}), or use `--force` to remove the hosts with their data")
         }
         DeployError::ServicesLeft { .. } => {
             "use `--remove-orphans` to remove them, or `--force` to remove the hosts anyway".into()

@@ -24,6 +24,7 @@ pub(crate) mod plugin;
 pub(crate) mod project;
 pub mod refusals;
 pub mod settings;
+mod viewed;
 
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser};
@@ -127,7 +128,8 @@ pub async fn run(mut arguments: Arguments) -> u8 {
         name = %arguments.command.name(),
         project = tracing::field::Empty
     );
-    let as_compose = arguments.command.exits_like_compose();
+    let is_refused = settings.is_viewer && !arguments.command.is_for_viewers();
+    let as_compose = arguments.command.exits_like_compose() && !is_refused;
     // These keep Hoist's exit codes for other failures.
     let is_list = matches!(
         arguments.command,

@@ -19,11 +19,13 @@ use crate::ui::output::Output;
 use hoist_base::difference::confidential::SecretValues;
 use hoist_base::git::Commit;
 use hoist_compose::model::Encrypted;
-use hoist_compose::{LoadRequest, Loaded, Project, Stages, unset};
+use hoist_compose::{Diagnostic, LoadRequest, Loaded, Project, Stages, unset};
 use hoist_deploy::commands::selection::Selection;
 use hoist_deploy::event::Dialogue;
+use hoist_deploy::pipeline::file_hazards;
 use hoist_deploy::state::contents::is_withheld;
 use hoist_deploy::state::known_projects::{self, KnownProject};
+use hoist_plan::hazard::Hazard;
 
 /// What a command takes from `sops` and from the commands of secrets. Each includes the one before.
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
@@ -133,19 +135,29 @@ pub fn load_to_roll_back(settings: &Settings, output: &Output) -> Result<Arc<Pro
 
 fn checked(mut loaded: Loaded, needs: Needs, settings: &Settings, output: &Output) -> Result<Project, CliError> {
     check_no_environment(&loaded.project, settings, output)?;
-    if !loaded.refused.is_empty() {
-        return Err(CliError::Compose(loaded.refused));
-    }
-    let data = loaded
-        .project
-        .environment
-        .preview
-        .as_ref()
-        .and_then(|own| own.data.as_deref());
+    let data = (loaded.project.environment.preview.as_ref()).and_then(|preview| preview.data.as_deref());
     if let Some(name) = data.filter(|_| needs == Needs::Everything) {
-        loaded.project.data_source = Some(Arc::new(data_source::load(name, &loaded.project, settings, output)?));
+        match data_source::load(name, &loaded.project, settings, output) {
+            Ok(source) => loaded.project.data_source = Some(Arc::new(source)),
+            Err(CliError::Compose(errors)) => loaded.refused.extend(errors),
+            Err(error) => return Err(error),
+        }
     }
-    Ok(loaded.project)
+    if loaded.refused.is_empty() {
+        return Ok(loaded.project);
+    }
+    // One refusal then lists all that the files need.
+    loaded.refused.extend(first_hazards(&loaded.project));
+    Err(CliError::Compose(loaded.refused))
+}
+
+/// Returns the hazards of the first deployment of a project, as errors of its files.
+pub(crate) fn first_hazards(project: &Project) -> Vec<Diagnostic> {
+    let as_error = |hazard: Hazard| {
+        Diagnostic::error(&hazard.harm, project.places.nearest(&hazard.path).cloned()).hint(hazard.hint())
+    };
+    let hazards = file_hazards::of_first_deployment(project);
+    hazards.into_iter().map(as_error).collect()
 }
 
 /// `-p shop-staging` would give that environment the files of production, and a new pool.
@@ -184,7 +196,10 @@ pub fn load_or_recall(settings: &Settings, output: &Output) -> Result<Arc<Projec
     match known {
         Some((name, known)) => recalled(name, known, settings, output),
         None => match (load_with(&[], settings, output), given) {
-            (Err(CliError::NoFile { .. }), Some(name)) => project_on_current_engine(name, settings, output),
+            (Err(CliError::NoFile { .. }), Some(name)) => by_name(name, settings, output),
+            (Err(CliError::NoFile { .. }), None) if let Some(name) = viewed_project(settings) => {
+                by_name(name, settings, output)
+            }
             (outcome, _) => outcome,
         },
     }
@@ -239,8 +254,11 @@ pub fn load_running(
             let name = &settings.with_env(name);
             return Ok(match known_projects::recall(&settings.state, name) {
                 Some(known) => (recalled(name, known, settings, output)?, true),
-                None => (project_on_current_engine(name, settings, output)?, true),
+                None => (by_name(name, settings, output)?, true),
             });
+        }
+        if let (Err(CliError::NoFile { .. }), Some(name)) = (&loaded, viewed_project(settings)) {
+            return Ok((by_name(name, settings, output)?, true));
         }
         return Ok((loaded?, false));
     };
@@ -251,17 +269,22 @@ pub fn load_running(
         // Without `--env`, the files would give it another pool.
         (_, Some(known)) if known.environment.name.is_some() && settings.env.is_none() => known,
         (Err(_), Some(known)) => known,
-        (Err(CliError::NoFile { .. }), None) => project_on_current_engine(name, settings, output)?,
+        (Err(CliError::NoFile { .. }), None) => by_name(name, settings, output)?,
         (outcome, _) => outcome?,
     };
     Ok((project, true))
 }
 
-/// Returns a project of which only the name is known. It uses the engine of the current Docker
-/// context.
-fn project_on_current_engine(name: &str, settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
+/// Returns the only project that a viewer sees.
+fn viewed_project(settings: &Settings) -> Option<&str> {
+    settings.viewed.as_ref()?.project.as_deref()
+}
+
+/// Returns a project of which only the name is known. It is on a viewer's pool, or else on the engine of the current
+/// Docker context.
+pub(crate) fn by_name(name: &str, settings: &Settings, output: &Output) -> Result<Arc<Project>, CliError> {
     let directory = settings.environment.directory.clone();
-    let compose = format!("name: {name:?}\n");
+    let compose = (settings.viewed.as_ref()).map_or_else(|| format!("name: {name:?}\n"), |pool| pool.file_of(name));
     recalled(name, KnownProject { directory, compose }, settings, output)
 }
 
@@ -316,6 +339,7 @@ fn load_silently(
         unused_left_out: !settings.all_resources,
         unnamed_left_out: false,
         all_attributes_listed: false,
+        env_files_required: stages.env_files_required && !settings.is_viewer,
         ..stages
     };
     let needs = if may_fetch(settings, output) {
@@ -352,6 +376,7 @@ fn load_silently(
     };
     if needs != Needs::Place {
         loaded.project.environment.known = texts.environments();
+        texts.add_private_files(&mut loaded.project);
     }
     if matches!(needs, Needs::Nothing | Needs::Builds | Needs::Everything) {
         texts.warn_of_other_values(&loaded.project);

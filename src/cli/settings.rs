@@ -111,6 +111,8 @@ pub struct Settings {
     pub(crate) pipeline_pools: Vec<String>,
     /// `HOIST_CREDENTIALS` only reads.
     pub(crate) is_viewer: bool,
+    /// The pool that it reads.
+    pub(crate) viewed: Option<super::viewed::ViewedPool>,
     /// The user's login name, and the machine's host name.
     user: String,
     machine: String,
@@ -176,6 +178,7 @@ impl Settings {
             state,
             pipeline_pools: Vec::new(),
             is_viewer: false,
+            viewed: None,
             user: user(&environment),
             machine: machine(&environment),
             ansi: arguments.ansi.unwrap_or_default(),

@@ -15,9 +15,11 @@ use crate::cli::settings::Settings;
 use crate::commands::jobs;
 use crate::ui::jobs as shown;
 use crate::ui::output::Output;
+use crate::ui::tables;
 use hoist_deploy::commands::backup::{self, ReplaceRequest, SnapshotChoice, SnapshotPart};
 use hoist_deploy::commands::jobs::ScheduledJob;
 use hoist_deploy::commands::restore::restore_chosen;
+use hoist_deploy::commands::status::{self, BackupSummary};
 use hoist_engine::jobs::BACKUP;
 
 /// List, start, restore and verify the backups of `x-backup`.
@@ -29,9 +31,15 @@ pub struct BackupArguments {
     command: BackupCommand,
 }
 
+impl BackupArguments {
+    pub(super) fn is_for_viewers(&self) -> bool {
+        matches!(self.command, BackupCommand::Ls { .. })
+    }
+}
+
 #[derive(Debug, Subcommand)]
 enum BackupCommand {
-    /// List the backups in the repository
+    /// List the backups in the repository; for a viewer, the last one of each volume
     Ls {
         #[command(flatten)]
         format: FormatOption,
@@ -108,6 +116,9 @@ impl From<ChoiceFlags> for SnapshotChoice {
 
 /// Loads the project, and runs one of the commands.
 pub async fn backup(arguments: BackupArguments, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    if let (BackupCommand::Ls { format }, true) = (&arguments.command, settings.is_viewer) {
+        return list_as_viewer(format, settings, output).await;
+    }
     let project = project::load_to_deploy(settings, output)?;
     let for_each_volume = |change: &str| {
         backup::check_file(&project)?;
@@ -205,4 +216,12 @@ pub async fn backup(arguments: BackupArguments, settings: &Settings, output: &Ou
         }
     }
     Ok(())
+}
+
+/// A viewer cannot open the repository, and so gets what the pool knows of it.
+async fn list_as_viewer(format: &FormatOption, settings: &Settings, output: &Output) -> Result<(), CliError> {
+    let (project, _) = project::load_running(&[], settings, output)?;
+    let all = status::list_backups(&project, &settings.read_only_operator(output)).await?;
+    let json = tables::array(all.iter().map(BackupSummary::json));
+    format.print(shown::backups(&all), json, output)
 }

@@ -26,7 +26,7 @@ pub struct DiffArguments {
     /// Newer revision [default: the Compose files]
     #[arg(value_name = "B")]
     new: Option<u64>,
-    /// Show values that may be secret
+    /// Show values that may be secret, or come from variables or environment files
     #[arg(long)]
     show_values: bool,
 }

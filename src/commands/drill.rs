@@ -27,7 +27,7 @@ Examples:
 ///
 /// Deploys a copy of the project on this machine, sends requests to it, and kills replicas, hosts
 /// and engines. The real pool is not contacted. The services run with their real configuration and
-/// secrets, and can reach other systems.
+/// secrets, but cannot reach other systems.
 #[derive(Debug, Args)]
 #[command(after_help = EXAMPLES)]
 pub struct DrillArguments {
@@ -46,6 +46,9 @@ pub struct DrillArguments {
     /// Image of the twin's hosts [default: as for `local` hosts]
     #[arg(long, value_name = "IMAGE")]
     host_image: Option<String>,
+    /// Let the twin's services reach other systems, with their real secrets
+    #[arg(long)]
+    outside_access: bool,
     /// Seconds that the fault of a host lasts
     #[arg(long, value_name = "SECONDS", default_value = "30")]
     fault_duration: u64,
@@ -84,10 +87,13 @@ pub async fn drill(arguments: DrillArguments, settings: &Settings, output: &Outp
         name: twin::name(&project, &settings.state),
         most_hosts: arguments.max_hosts,
         host_image: arguments.host_image,
+        outside_access: arguments.outside_access,
     };
     let twin = twin::of(&project, &options).map_err(CliError::Compose)?;
     if !arguments.remove {
         output.message(&shown::twin(&twin));
+    }
+    if arguments.outside_access {
         output.warning(
             "the twin's services have their real environment, configs and secrets, and can reach other systems with them, such as databases, queues and mail servers",
             Some("give them other values with a further `-f` or `--env-file`; `--dry-run` starts nothing"),

@@ -62,10 +62,13 @@ pub async fn ls(arguments: LsArguments, settings: &Settings, output: &Output) ->
         ),
     }
     let operator = settings.read_only_operator(output);
-    let members: Vec<_> = [None]
-        .into_iter()
-        .chain(pools.values().map(|project| Some(&**project)))
-        .collect();
+    let mut members = vec![None];
+    if let Some(pool) = &settings.viewed {
+        let project = project::by_name(pool.project.as_ref().unwrap_or(&pool.name), settings, output)?;
+        pools.insert(pool.name.clone(), project);
+        members.clear();
+    }
+    members.extend(pools.values().map(|project| Some(&**project)));
     let reports = join_all(
         members
             .iter()

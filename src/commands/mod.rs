@@ -160,7 +160,7 @@ pub async fn carry_out(command: Command, settings: &Settings, output: &Output) -
         return Err(CliError::Usage {
             message: format!("{ONLY_READS}: `HOIST_CREDENTIALS` is that of a viewer"),
             hint: Some(
-                "use `status`, `ps`, `logs`, `traffic`, `stats`, `jobs`, `history`, `hosts ls`, `ui` or `plan`"
+                "use `status`, `ps`, `logs`, `traffic`, `stats`, `jobs`, `history`, `ls`, `hosts ls`, `backup ls`, `ui` or `plan`"
                     .to_owned(),
             ),
         });
@@ -274,13 +274,14 @@ impl Command {
     }
 
     /// Returns whether the filter of the hosts answers all its calls, or it makes none.
-    fn is_for_viewers(&self) -> bool {
+    pub(crate) fn is_for_viewers(&self) -> bool {
         match self {
             Command::Status(_) | Command::Ps(_) | Command::Logs(_) | Command::Traffic(_) | Command::Stats(_) => true,
             Command::Jobs(_) | Command::Ui(_) | Command::Config(_) | Command::Version(_) | Command::Completion(_) => {
                 true
             }
-            Command::Man(_) | Command::DockerCliPluginMetadata => true,
+            Command::Ls(_) | Command::Man(_) | Command::DockerCliPluginMetadata => true,
+            Command::Backup(arguments) => arguments.is_for_viewers(),
             Command::Plan(own) => own.is_for_viewers(),
             Command::History(own) => own.is_for_viewers(),
             Command::Hosts(own) => own.is_for_viewers(),

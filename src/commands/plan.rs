@@ -41,6 +41,9 @@ pub struct PlanArguments {
     /// Exit with 58 if the pool differs from the files
     #[arg(long)]
     exit_code: bool,
+    /// Also show values that come from variables or environment files, unless they seem secret
+    #[arg(long)]
+    show_values: bool,
 }
 
 impl PlanArguments {
@@ -79,6 +82,7 @@ pub async fn plan(arguments: PlanArguments, settings: &Settings, output: &Output
         services: arguments.services,
         images,
         replace_hosts: arguments.replace_hosts,
+        show_values: arguments.show_values,
         ..OrphanOptions::default().resolve(settings)?
     };
     let operator = settings.read_only_operator(output);

@@ -197,6 +197,7 @@ mod tests {
             changed: changed.iter().map(|name| (*name).to_owned()).collect(),
             promoted: [].into(),
             decrypted: [].into(),
+            supplied: Default::default(),
             applied: Applied::default(),
         }
     }

@@ -32,6 +32,8 @@ pub fn refusals(loaded: &Loaded) -> Vec<String> {
         secrets: &none,
     };
     let mut project = loaded.project.clone();
+    // A pool that limits its clients may publish a database.
+    (project.pool.firewall.enabled, project.pool.firewall.publish_to) = (Some(true), Some(Vec::new()));
     project
         .services
         .values_mut()

@@ -167,3 +167,27 @@ secrets: {key: {x-command: pass production}}";
         [false, false, true]
     );
 }
+
+#[test]
+fn pool_reads_an_override_file_only_on_request() {
+    const HOSTS: &str = "x-hosts: {lab: {local: {}}}\n";
+    let developer = "services: {web: {user: developer}}\n";
+    for (in_file, in_override, variables, is_read) in [
+        ("", "", "", true),
+        (HOSTS, "", "", false),
+        ("", HOSTS, "", true),
+        (HOSTS, HOSTS, "", true),
+        (HOSTS, "", "COMPOSE_FILE=compose.yaml:compose.override.yaml", true),
+    ] {
+        let project = shop(&[
+            ("compose.yaml", &format!("{in_file}{WEB}")),
+            ("compose.override.yaml", &format!("{in_override}{developer}")),
+            (".env", variables),
+        ]);
+        assert_eq!(
+            config(&project, "")["services"]["web"]["user"].is_string(),
+            is_read,
+            "{in_file}/{in_override}"
+        );
+    }
+}

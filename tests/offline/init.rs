@@ -63,7 +63,7 @@ fn files_keep_their_text_and_their_config() {
 }
 
 #[test]
-fn dockerfile_becomes_a_service_and_nothing_else_changes() {
+fn dockerfile_becomes_a_service_with_a_dockerignore() {
     for (instruction, expected) in [
         ("EXPOSE 4000", json!([4000, null, null])),
         ("EXPOSE 22 4000", json!([4000, ["22"], null])),
@@ -77,7 +77,7 @@ fn dockerfile_becomes_a_service_and_nothing_else_changes() {
         assert!(messages.lines().all(|line| line.len() <= 80), "{messages}");
         assert_eq!(messages.contains("exposes no port"), instruction.is_empty());
         let entries = [".", "../home", "../run"].map(|folder| fs::read_dir(project.path(folder)).unwrap().count());
-        assert_eq!((entries, project.state().exists()), ([2, 0, 0], false));
+        assert_eq!((entries, project.state().exists()), ([3, 0, 0], false));
         let loaded: Value = serde_yaml::from_str(&project.hoist(&["config"])).unwrap();
         let web = &loaded["services"]["web"];
         assert_eq!(
@@ -219,4 +219,44 @@ fn questions_repeat_until_the_answer_is_valid() {
         json!(["192.0.2.1", "192.0.2.2"])
     );
     assert!(read(&project, "compose.yaml").contains("port: 8000"));
+}
+
+#[test]
+fn file_of_a_developer_is_led_to_an_environment() {
+    let services = "services:\n  web: {build: ., environment: [SECRET_KEY], secrets: [db]}\n  db: {image: postgres, ports: ['5432:5432']}\n";
+    let project = project_with(
+        "compose.yaml",
+        &format!("{services}secrets: {{db: {{file: 'keys/d[b]'}}}}\n"),
+    );
+    project.write(
+        "compose.override.yaml",
+        "services: {cache: {image: redis, ports: ['6379:6379']}}",
+    );
+    project.write("compose.staging.yaml", "secrets: {db: {file: staging.txt}}");
+    project.write("Dockerfile", "FROM busybox\nCOPY . /app\n");
+    project.write(".env", "SECRET_KEY=marker");
+    let messages = project.stderr_of(0, &["init", "--ssh", "ann@192.0.2.1"]);
+    for part in [
+        "`compose.override.yaml` stays for `docker compose`",
+        "would get `SECRET_KEY` from `.env`",
+        "would get the secret `db`",
+        "hoist forward db 5432",
+        "Next, run `hoist --env production up",
+    ] {
+        assert!(messages.contains(part), "{part}: {messages}");
+    }
+    assert!(
+        ["marker", "6379", "would copy"]
+            .iter()
+            .all(|part| !messages.contains(part)),
+        "{messages}"
+    );
+    assert!(read(&project, ".dockerignore").ends_with("**/.env.*\nkeys/d\\[b\\]\nstaging.txt\n"));
+
+    let project = project_with("compose.yaml", "services: {web: {build: .}}\n");
+    project.write("Dockerfile", "FROM busybox\nCOPY . /app\n");
+    project.write(".dockerignore", "node_modules\n");
+    project.write(".env.staging", "SECRET_KEY=marker");
+    assert!(project.stderr_of(0, INIT).contains("would copy `.env.staging`"));
+    assert_eq!(read(&project, ".dockerignore"), "node_modules\n");
 }

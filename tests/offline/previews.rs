@@ -114,11 +114,6 @@ fn shared_resources_are_refused_and_the_hints_help() {
             web("volumes: ['data:/srv']"),
         ),
         (
-            web("secrets: [hook]"),
-            "and not `hook`",
-            "secrets: {hook: {}}".to_owned(),
-        ),
-        (
             web("x-ingress: {redirect_from: [www.example.org]}"),
             "serve `www.example.org`",
             web("x-ingress: {redirect_from: !reset }"),
@@ -208,4 +203,21 @@ fn encrypted_values_of_production_stay_out() {
         output.contains("from .env, and so lacks TOKEN\n") && output.contains("lacks KEY"),
         "{output}"
     );
+}
+
+#[test]
+fn one_refusal_lists_secrets_and_backups_that_it_could_delete() {
+    let preview = |settings: &str| format!("x-preview: {{data: production, {settings}}}\n{HOSTS}\n{ROUTE}");
+    let web = "services: {web: {secrets: [hook], environment: [API_KEY]}}\nsecrets: {hook: {x-command: echo a}}";
+    let project = shop(web, &preview(""));
+    project.write(".env", "API_KEY=marker");
+    let output = up(&project).exits(11).output();
+    for part in ["can delete the backups", "the secret `hook`", "`API_KEY` from `.env`"] {
+        assert!(output.contains(part), "{part}: {output}");
+    }
+    // Each command fails, so the error names the first secret that the preview fetches.
+    let secrets = "secrets: {hook: {x-command: echo a}, writer: {x-command: 'false'}, reader: {x-command: 'false'}}";
+    let backup = |more: &str| format!("x-backup: {{environment: writer, {more}}}\n{secrets}");
+    up(&shop(&backup("read_only: {environment: reader}"), &preview(""))).fails(9, &["secret `reader`"]);
+    up(&shop(&backup(""), &preview("share_backups: true"))).fails(9, &["secret `writer`"]);
 }

@@ -206,6 +206,8 @@ fn reasons(plan: &Plan) -> Vec<&str> {
 
 fn collect_differences(path: &str, one: &Value, other: &Value, into: &mut Vec<String>) {
     match (one, other) {
+        // Routers remember the former names.
+        _ if path.ends_with(hoist_engine::labels::NAME_OWNERS) => {}
         (Value::Object(one), Value::Object(other)) => {
             for key in one.keys().chain(other.keys().filter(|key| !one.contains_key(*key))) {
                 let none = Value::Null;

@@ -11,6 +11,7 @@ mod log_limits;
 mod moved_names;
 mod platforms;
 mod read_back;
+mod secret_values;
 mod seeds;
 mod status;
 mod survival;

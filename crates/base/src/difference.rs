@@ -4,6 +4,7 @@
 //! and `bootstrap` for the settings of hosts.
 
 pub mod confidential;
+pub mod supplied;
 
 use std::fmt;
 

@@ -195,7 +195,7 @@ fn is_installed(state: &BootstrapState, file: &HostFile) -> bool {
         .is_some_and(|existing| existing.digest == digest && existing.mode == file.mode && existing.owner == "0")
 }
 
-fn refusal(host: &str, conflict: daemon_json::ConfigConflict) -> BootstrapError {
+pub(super) fn refusal(host: &str, conflict: daemon_json::ConfigConflict) -> BootstrapError {
     let host = host.to_owned();
     let reason = match conflict {
         daemon_json::ConfigConflict::Invalid(reason) => return BootstrapError::DaemonJson { host, reason },

@@ -55,6 +55,8 @@ pub struct Rules {
     pub cluster: Option<BTreeSet<IpAddr>>,
     /// Whether the firewall blocks containers from reaching the cloud's metadata service.
     pub blocks_metadata: bool,
+    /// Whether containers can connect only to other containers.
+    pub confines_containers: bool,
 }
 
 /// The permitted sources of incoming traffic. Networks are an address and a prefix length.
@@ -103,6 +105,7 @@ impl Rules {
         let values = context! {
             pool => settings.pool.as_str(),
             blocks_metadata => self.blocks_metadata,
+            confines_containers => self.confines_containers,
             filters => self.sources.is_some(),
             closes => self.sources.is_none() && self.cluster.is_some(),
             open_ports => Vec::from_iter(sources.open_ports.iter().map(open)),

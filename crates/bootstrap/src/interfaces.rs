@@ -49,6 +49,29 @@ impl Interfaces {
     }
 }
 
+impl super::ReadyHost {
+    /// Returns whether the internet can reach the host: by an address of its own, or by the one of its login.
+    pub fn is_public(&self) -> bool {
+        let of_interfaces = self
+            .facts
+            .interfaces
+            .addresses
+            .iter()
+            .map(|(network, _)| network.address);
+        of_interfaces.chain(self.host.login.address.parse()).any(is_public)
+    }
+}
+
+fn is_public(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(address) => {
+            let is_behind_carrier = matches!(address.octets(), [100, 64..128, ..]);
+            !(address.is_private() || address.is_loopback() || address.is_link_local() || is_behind_carrier)
+        }
+        IpAddr::V6(address) => (0x2000..0x4000).contains(&address.segments()[0]),
+    }
+}
+
 impl super::Facts {
     /// Returns the MTU that bridges need for packets to the outside. `None` if Docker's default
     /// fits.
@@ -71,6 +94,22 @@ impl super::ReadyHost {
 #[cfg(test)]
 mod tests {
     use crate::test_ready_host;
+
+    #[test]
+    fn only_addresses_of_the_internet_are_public() {
+        for (line, is_public) in [
+            ("10.0.0.5/24 1500", false),
+            ("100.64.1.1/10 1280", false),
+            ("fd00::1/64 1500", false),
+            ("203.0.113.9/32 1500", true),
+            ("2001:db8::1/64 1500", true),
+        ] {
+            let mut host = test_ready_host();
+            host.host.login.address = "server".to_owned();
+            host.facts.interfaces.add_address(line);
+            assert_eq!(host.is_public(), is_public, "{line}");
+        }
+    }
 
     #[test]
     fn mtu_comes_from_the_interface_that_is_used() {

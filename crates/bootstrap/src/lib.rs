@@ -6,6 +6,7 @@
 
 pub mod applied_settings;
 mod bootstrap_digest;
+mod close_machine;
 pub mod disks;
 mod docker;
 pub mod error;
@@ -38,6 +39,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub use bootstrap_digest::bootstrap_digest;
+pub use close_machine::{close_machine, close_machine_later};
 pub use docker::install::{image_install_script, install_script, is_version};
 #[doc(hidden)]
 pub use docker::source::DockerSource;

@@ -8,6 +8,8 @@ use crate::tree::{Entry, Node, Put, Value};
 use crate::typed::read::{entries, flag, list, optional_flag, text, text_map, whole};
 
 const KEY: &str = "x-backup";
+/// The key of the credentials that cannot change the repository.
+const READ_ONLY: &str = "read_only";
 const IMAGE: &str = "restic/restic:0.18.1";
 const SCRIPT: &str = include_str!("../../../provision/backup.sh");
 const BACKENDS: [&str; 7] = ["s3:", "swift:", "sftp:", "rest:", "b2:", "azure:", "gs:"];
@@ -39,7 +41,7 @@ pub fn without_anchor(tree: &mut Node, check: impl FnOnce(&mut Node)) {
 }
 
 /// Adds the job with its secrets and its schedule, so that later stages check and keep them.
-pub fn add_job(tree: &mut Node, findings: &mut Findings) {
+pub fn add_job(tree: &mut Node, only_reads: bool, findings: &mut Findings) {
     let own = settings(tree).filter(|_| entries(tree, "x-hosts").next().is_some());
     let clashes = |entry: &Entry| own.is_some() || entry.value.get("triggers").is_some();
     if let Some((_, entry)) = entries(tree, "services").find(|(name, entry)| *name == BACKUP && clashes(entry)) {
@@ -48,8 +50,13 @@ pub fn add_job(tree: &mut Node, findings: &mut Findings) {
     }
     let Some(own) = own else { return };
     let word = |text: &str| Node::text(text, &own.place);
-    let named = ["password", "environment"].map(|key| Some((format!("/run/secrets/{key}"), own.get(key)?)));
-    let mut files = Vec::from_iter(entries(own, "files").map(|(path, entry)| (path.clone(), &entry.value)));
+    let access = match own.get(READ_ONLY) {
+        Some(read_only) if only_reads => read_only,
+        _ => own,
+    };
+    let named = [(own, "password"), (access, "environment")];
+    let named = named.map(|(settings, key)| Some((format!("/run/secrets/{key}"), settings.get(key)?)));
+    let mut files = Vec::from_iter(entries(access, "files").map(|(path, entry)| (path.clone(), &entry.value)));
     files.sort_by(|one, other| one.0.cmp(&other.0));
     let secrets = named.into_iter().flatten().chain(files).map(|(path, key)| {
         if tree

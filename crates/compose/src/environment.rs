@@ -9,6 +9,8 @@ use std::path::Path;
 use super::dotenv::{self, Lookup, Variables};
 use super::findings::Findings;
 use super::limits;
+use super::model::{Encrypted, InheritedVariable};
+use super::overlay::Derivation;
 use super::request::FileReader;
 use super::tree::{Mapping, Node, Put, Value};
 
@@ -16,31 +18,34 @@ use super::tree::{Mapping, Node, Put, Value};
 struct EnvironmentSources<'a> {
     variables: &'a BTreeMap<String, String>,
     read: &'a FileReader<'a>,
-    /// The value of `--env`.
-    overlay: Option<&'a str>,
+    /// What `--env` adds.
+    derivation: Option<&'a Derivation<'a>>,
 }
 
-/// Resolves `env_file` and `environment` of every service. Reports errors only for required services.
-pub fn resolve(
+/// Resolves `env_file` and `environment` of every service. Reports errors only for required services. Returns the
+/// variables that an environment gets from the `env_file`s of the project.
+pub(crate) fn resolve(
     project: &mut Node,
     variables: &BTreeMap<String, String>,
-    overlay: Option<&str>,
+    derivation: Option<&Derivation<'_>>,
     read: &FileReader<'_>,
     is_required: impl Fn(&str) -> bool,
     findings: &mut Findings,
-) {
+) -> Vec<InheritedVariable> {
     let sources = EnvironmentSources {
         variables,
         read,
-        overlay,
+        derivation,
     };
+    let mut inherited = Vec::new();
     for (name, entry) in project.entries_mut("services") {
         match entry.value.as_map_mut() {
-            Some(service) if is_required(name) => sources.environment(service, findings),
-            Some(service) => sources.environment(service, &mut Findings::default()),
+            Some(service) if is_required(name) => inherited.extend(sources.environment(name, service, findings)),
+            Some(service) => inherited.extend(sources.environment(name, service, &mut Findings::default())),
             None => {}
         }
     }
+    inherited
 }
 
 /// Resolves `label_file` of every service.
@@ -49,7 +54,7 @@ pub fn resolve_labels(project: &mut Node, read: &FileReader<'_>, findings: &mut 
     let sources = EnvironmentSources {
         variables,
         read,
-        overlay: None,
+        derivation: None,
     };
     for service in services(project) {
         sources.labels(service, findings);
@@ -106,8 +111,8 @@ fn fill(mapping: &mut Mapping, variables: &BTreeMap<String, String>) {
 
 impl EnvironmentSources<'_> {
     /// Merges `env_file` into `environment`. Values of the service take precedence over its files,
-    /// and later files over earlier ones.
-    fn environment(&self, service: &mut Mapping, findings: &mut Findings) {
+    /// and later files over earlier ones. Returns the variables that an environment inherits.
+    fn environment(&self, name: &str, service: &mut Mapping, findings: &mut Findings) -> Vec<InheritedVariable> {
         let files = service.shift_remove("env_file");
         let mut own = service
             .get("environment")
@@ -126,6 +131,7 @@ impl EnvironmentSources<'_> {
             outside.or_else(|| previous.get(name)).cloned()
         };
         let mut merged = Mapping::default();
+        let mut inherited: Vec<InheritedVariable> = Vec::new();
         for entry in files.iter().flat_map(|files| files.value.as_list().unwrap_or_default()) {
             let Some(path) = entry.get("path") else { continue };
             let required = entry.get("required").is_none_or(Node::is_true);
@@ -150,13 +156,16 @@ impl EnvironmentSources<'_> {
                 let newer = sibling.as_ref().map(|(_, own)| dotenv::overrides(&text, own, &lookup));
                 let lookup = |name: &str| lookup(name).or_else(|| newer.as_ref()?.get(name).cloned());
                 self.merge(path, &text, raw, &lookup, &mut known, &mut merged, findings);
+                self.track_inherited(name, path, &text, &known, &mut inherited);
             }
             if let Some((path, text)) = &sibling {
                 self.merge(path, text, raw, &lookup, &mut known, &mut merged, findings);
+                self.track_inherited(name, path, text, &known, &mut inherited);
             }
         }
+        inherited.retain(|variable| !own.contains_key(&variable.name));
         if merged.is_empty() && !service.contains_key("environment") {
-            return;
+            return inherited;
         }
         let place = merged.values().next().map(|entry| entry.value.place.clone());
         let place = service
@@ -167,11 +176,37 @@ impl EnvironmentSources<'_> {
         if let Some(place) = place {
             service.put("environment", Node::new(Value::map(merged), place));
         }
+        inherited
+    }
+
+    /// Updates the variables that a service inherits after one more of its files has been merged into `values`.
+    fn track_inherited(
+        &self,
+        service: &str,
+        path: &Node,
+        text: &str,
+        values: &Variables,
+        inherited: &mut Vec<InheritedVariable>,
+    ) {
+        let (Some(derivation), Some(file)) = (self.derivation, path.as_text().map(Path::new)) else {
+            return;
+        };
+        let named = dotenv::overrides("", text, &|name| self.variables.get(name).cloned());
+        // An encrypted file that hides its names may set any of them.
+        inherited.retain(|variable| !named.contains_key(&variable.name) && !named.contains_key(Encrypted::ALL));
+        for name in derivation.inherited_from(file, text, values) {
+            inherited.push(InheritedVariable {
+                value: values[&name].clone(),
+                file: file.to_owned(),
+                attribute: format!("services.{service}.environment.{name}"),
+                name,
+            });
+        }
     }
 
     /// Returns the path and the text of the version of a file for `--env`.
     fn sibling(&self, path: &Node, findings: &mut Findings) -> Option<(Node, String)> {
-        let mut all = crate::overlay::siblings(Path::new(path.as_text()?), self.overlay?).into_iter();
+        let mut all = crate::overlay::siblings(Path::new(path.as_text()?), self.derivation?.family()).into_iter();
         all.find_map(|name| {
             let own = Node::text(name.display().to_string(), &path.place);
             self.text(&own, "environment file", None, findings)

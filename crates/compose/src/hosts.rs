@@ -305,6 +305,7 @@ fn firewall(pool: &Node, findings: &mut Findings) -> Firewall {
         publish_to: cidrs(pool, "publish_to", findings),
         open_ports: open_ports(pool, findings),
         metadata_access: pool.get("metadata_access").is_some_and(Node::is_true),
+        confines_containers: false,
     }
 }
 

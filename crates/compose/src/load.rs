@@ -14,8 +14,8 @@ use super::tree::{Mapping, Node, Put, Value};
 use super::typed::ProjectContext;
 use super::typed::read::entries;
 use super::{
-    checks, defaults, environment, interpolate, limits, names, output, parse, paths, profiles, reserved_labels,
-    selection, typed, unset, values,
+    checks, defaults, environment, interpolate, limits, names, output, parse, paths, private_files, profiles,
+    reserved_labels, selection, typed, unset, values,
 };
 
 pub use super::request::{FileReader, LoadRequest, Stages};
@@ -261,7 +261,8 @@ fn run(
         uses,
     } = merged;
     tree.set_default("services", Value::map(Mapping::default()));
-    crate::backup::add_job(&mut tree, findings);
+    let mut private_files = private_files::in_tree(&tree);
+    crate::backup::add_job(&mut tree, request.stages.only_reads_backups, findings);
     values::convert(&mut tree, findings);
     let backup = crate::backup::read(&tree, findings);
     let profiles = profiles::all(&tree);
@@ -272,10 +273,17 @@ fn run(
     }
     selection::enable(&mut tree, &mut disabled, request);
     let unneeded = selection::unneeded(&tree, request);
+    let mut inherited = Vec::new();
     if request.stages.environment_resolution {
         let is_required = |service: &str| request.stages.env_files_required && !unneeded.contains(service);
-        let name = derivation.as_ref().map(Derivation::family);
-        environment::resolve(&mut tree, &variables, name, request.read, is_required, findings);
+        inherited = environment::resolve(
+            &mut tree,
+            &variables,
+            derivation.as_ref(),
+            request.read,
+            is_required,
+            findings,
+        );
     }
     environment::resolve_labels(&mut tree, request.read, findings);
     selection::select(&mut tree, &mut disabled, request, findings);
@@ -299,7 +307,13 @@ fn run(
     limits::check_replicas(&project, &tree, findings);
     if let Some(derivation) = &derivation {
         derivation.guard_preview(&project, &tree, findings);
+        inherited.extend(derivation.inherited_variables(&tree, &variables));
+        project.environment.inherited_variables = inherited;
+        project.environment.inherited_secrets = derivation.inherited_secrets(&tree, &project);
+        private_files.extend(derivation.private_files_of_base());
     }
+    private_files.extend(private_files::keys(&project));
+    project.private_files = private_files;
     for source in relative_sources {
         let relative = paths::relative(&project.directory, &source);
         if relative.starts_with("..") && !project.hosts.is_empty() {

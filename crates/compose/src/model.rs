@@ -21,9 +21,11 @@ mod unattended;
 mod volume;
 mod watch;
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use hoist_base::difference::supplied::SuppliedAttributes;
 use indexmap::IndexMap;
 use serde_json::Value;
 
@@ -31,7 +33,7 @@ pub use affinity::{Affinity, AffinityRule, AffinityTarget};
 pub use attached::{Link, ServiceNetwork, VolumesFrom, VolumesSource};
 pub use deploy::{Deploy, DeployMode, EndpointMode, Resources, RestartCondition, RestartPolicy, UpdateConfig};
 pub use encrypted::Encrypted;
-pub use environment::{Environment, PreviewSettings};
+pub use environment::{Environment, InheritedVariable, PreviewSettings};
 pub use file_object::{FileObject, FileReference, FileSource};
 pub use hook::{Hook, PreStart};
 pub use hosts::{
@@ -102,6 +104,13 @@ pub struct Project {
     pub data_source: Option<std::sync::Arc<Project>>,
     /// The commit that the files and the sources come from. The caller of the loader adds it.
     pub commit: Option<hoist_base::git::Commit>,
+    /// The absolute paths of the files with secrets. The caller of the loader adds `.env`, and the files of the
+    /// other environments.
+    pub private_files: BTreeSet<PathBuf>,
+    /// The override file that Docker Compose would read, and a pool does not. The caller of the loader adds it.
+    pub unread_override: Option<PathBuf>,
+    /// The attributes whose values stand in no Compose file.
+    pub supplied: SuppliedAttributes,
     /// The values from files of SOPS.
     pub encrypted: Encrypted,
     /// The value of `DOCKER_DEFAULT_PLATFORM`.

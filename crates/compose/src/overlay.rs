@@ -1,13 +1,15 @@
 //! Turns the files of a project into those of one environment: its name, its pool, and names of its own for
 //! what two projects cannot share.
 
+mod inheritance;
 mod own_names;
 mod pool;
 pub mod preview;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use self::inheritance::SOURCES;
 use crate::assemble::ComposeFile;
 use crate::findings::Findings;
 use crate::model::Environment;
@@ -27,6 +29,10 @@ pub struct Overlay {
     pub base_name: Option<String>,
     /// The request's variables without the environment.
     pub base_variables: BTreeMap<String, String>,
+    /// The variables that only the project's environment files set, each with its file.
+    pub inherited_variables: BTreeMap<String, PathBuf>,
+    /// The variables that the environment's own files set.
+    pub own_variables: BTreeSet<String>,
 }
 
 /// Returns the names that the environment's version of a file can have: `web.staging.env`, `web.env.staging`.
@@ -133,7 +139,6 @@ impl<'a> Derivation<'a> {
 
     /// A merge would keep both sources of a secret, and production's command would win.
     fn drop_replaced_sources(&self, document: &mut Node) {
-        const SOURCES: [&str; 3] = ["file", "environment", "x-command"];
         for (name, entry) in document.entries_mut("secrets") {
             if SOURCES.iter().any(|key| self.stated(&["secrets", name, key]).is_some()) {
                 remove(&mut entry.value, &SOURCES);

@@ -53,6 +53,8 @@ pub struct Stages {
     pub env_files_required: bool,
     /// Whether all attributes are listed with their support, or only those that may cause a warning.
     pub all_attributes_listed: bool,
+    /// Whether the job of the backups gets the secrets of `x-backup.read_only`, if the file has that key.
+    pub only_reads_backups: bool,
 }
 
 impl Default for Stages {
@@ -68,6 +70,7 @@ impl Default for Stages {
             unnamed_left_out: true,
             env_files_required: true,
             all_attributes_listed: true,
+            only_reads_backups: false,
         }
     }
 }

@@ -119,6 +119,11 @@ impl Place {
         }
     }
 
+    /// Returns the range as it is written.
+    pub fn text(&self) -> &str {
+        (self.source.text.get(self.start..self.start + self.length)).unwrap_or_default()
+    }
+
     /// Returns line and column, both starting at 1. The column counts characters.
     pub fn line_column(&self) -> (usize, usize) {
         let start = self.source.text.floor_char_boundary(self.start);

@@ -268,7 +268,12 @@ pub enum DeployError {
     NoRecovery(NoRecovery),
     /// Other projects run on the pool.
     #[error("pool `{pool}` still runs {}", projects.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", "))]
-    PoolInUse { pool: String, projects: Vec<String> },
+    PoolInUse {
+        pool: String,
+        projects: Vec<String>,
+        /// The commands that remove those of the same files.
+        removals: Vec<String>,
+    },
     /// The pool's hosts are to be removed, but they run services of the project that the Compose
     /// file does not define.
     #[error("project `{project}` still has running services that are not in the file: {}", services.iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(", "))]

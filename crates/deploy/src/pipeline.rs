@@ -9,6 +9,7 @@ mod dns_records;
 mod environments;
 mod executor;
 mod file_access;
+pub mod file_hazards;
 mod former_backups;
 mod going_back;
 pub(crate) mod hosts;
@@ -53,6 +54,7 @@ impl<'a> Run<'a> {
     /// Returns `None` if the command must start again, because it has waited and anything may have changed.
     async fn stages(&mut self) -> Result<Option<Outcome>, DeployError> {
         let mut survey = Box::pin(self.survey()).await?;
+        self.check_files(&survey)?;
         let pool = match &survey.pool {
             Some(pool) => pool.as_it_is(),
             None => pool::without_hosts(self.operator.local_engine()?),

@@ -16,6 +16,7 @@ pub(crate) mod protection;
 pub mod settings;
 mod surveying;
 pub mod trust;
+pub(crate) mod users;
 pub(crate) mod viewing;
 
 use std::collections::BTreeSet;

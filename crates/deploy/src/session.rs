@@ -30,6 +30,7 @@ use super::steps::images::{aliases, keepers, origin};
 use crate::lock::held::Held;
 use crate::pool::Pool;
 use crate::steps::bind_copies;
+use hoist_base::difference::supplied::SuppliedAttributes;
 use hoist_compose::Project;
 use hoist_engine::error::Logged;
 use hoist_engine::images::ImageSettings;
@@ -219,6 +220,8 @@ impl Session {
             let last = last.filter(|_| project.hosts.is_empty() || engines.manager.is_some());
             self.observe_promoted(last.as_ref(), &mut observed).await?;
             observed.later_commit = self.later_commit(last.as_ref());
+            observed.deployed_files = last.as_ref().map(|last| last.files.clone()).unwrap_or_default();
+            observed.supplied = (last.as_ref()).map_or_else(SuppliedAttributes::unknown, |last| last.supplied.clone());
             observed.decrypted = last.map(|own| own.decrypted).unwrap_or_default();
             observed.pulled.clone_from(&self.pulled);
             self.builders.add_to(project, &mut observed);
@@ -341,7 +344,15 @@ impl Session {
         let plan = plan::up(&self.project, self.situation(observed), intent);
         let plan = plan.map_err(|errors| LocatedError::all(&self.project, errors))?;
         let decrypted = self.project.encrypted.values.iter().chain(&observed.decrypted);
-        Ok(plan.hiding(&self.contents.secret_values().with_variables(decrypted)))
+        let secrets = self.contents.secret_values().with_variables(decrypted);
+        let mut supplied = self.project.supplied.clone();
+        supplied.add(&observed.supplied);
+        Ok(plan.hiding(|difference| {
+            secrets.hide_in(difference);
+            if !intent.has(|options| options.show_values) {
+                supplied.hide_in(difference);
+            }
+        }))
     }
 
     /// Checks that the hosts meet the new requirements of a plan.

@@ -108,13 +108,17 @@ const KNOWN: &[Database] = &[
 ];
 
 /// Returns the database that the name of an image stands for.
-fn by_name(image: &str) -> Option<&'static Database> {
+pub(crate) fn by_name(image: &str) -> Option<&'static Database> {
+    KNOWN.iter().find(|database| is_one_of(image, database.images))
+}
+
+/// Returns whether the repository of an image ends with one of these names, which spaces separate.
+pub(crate) fn is_one_of(image: &str, names: &str) -> bool {
     let (repository, _) = split_tag(image);
-    let is_called = |name: &str| {
+    names.split(' ').any(|name| {
         let before = repository.strip_suffix(name);
         before.is_some_and(|before| before.is_empty() || before.ends_with('/'))
-    };
-    KNOWN.iter().find(|database| database.images.split(' ').any(is_called))
+    })
 }
 
 /// Returns the repository and the tag of an image; the tag is empty if the name has none.

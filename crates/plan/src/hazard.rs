@@ -6,25 +6,37 @@
 
 mod anonymous;
 mod empty_start;
+mod exposure;
+mod inheritance;
 mod release;
 mod replicas;
 mod running;
 
+use std::collections::BTreeSet;
 use std::fmt;
+use std::path::Path;
 
 pub use self::anonymous::{of_missing_copy, of_new_replicas};
 pub use self::empty_start::{of_deleted, of_other_names};
+pub use self::inheritance::inherits_secret_variables;
 pub use self::running::problems;
-use crate::PlanError;
 use crate::data::DataSource;
 use crate::databases::postgres;
 use crate::operations::orphans;
 use crate::plan_builder::PlanBuilder;
 use crate::shell::word;
-use hoist_compose::model::Service;
+use crate::{Action, Intent, PlanError};
+use hoist_compose::model::{Project, Service};
+
+/// Returns the hazards that the files of a project have for these services, if nothing of it runs yet.
+pub fn of_files<'a>(project: &Project, services: impl Iterator<Item = &'a Service>) -> Vec<Hazard> {
+    let mut hazards = inheritance::find(project);
+    hazards.extend(services.flat_map(|service| exposure::find(project, service)));
+    hazards
+}
 
 /// Returns the hazards of a plan for these services, followed by its other errors. Without a pool, Hoist does what
-/// Docker Compose does, and has no hazards.
+/// Docker Compose does, and only an environment has hazards.
 pub(crate) fn with_errors(
     builder: &PlanBuilder<'_>,
     services: &[&Service],
@@ -32,10 +44,18 @@ pub(crate) fn with_errors(
 ) -> Vec<PlanError> {
     let (project, observed, intent) = (builder.project(), builder.observed(), builder.intent());
     // A move plans only after it has stopped services, and keeps their definitions.
-    if !observed.target().is_cluster() || matches!(intent, crate::Intent::Move { .. }) {
+    if matches!(intent, Intent::Move { .. }) {
         return errors;
     }
-    let mut hazards = of_other_names(project, observed, intent);
+    let mut hazards = Vec::new();
+    let redefined = redefined(builder, services);
+    if !redefined.is_empty() || intent.one_off().is_some() {
+        hazards = of_files(project, redefined.into_iter());
+    }
+    if !observed.target().is_cluster() {
+        return hazards.into_iter().map(PlanError::from).chain(errors).collect();
+    }
+    hazards.extend(of_other_names(project, observed, intent));
     for service in services {
         let of_replicas = replicas::find(builder, service);
         if !of_replicas.is_empty() {
@@ -50,9 +70,26 @@ pub(crate) fn with_errors(
         hazards.extend(release::of_lost_variables(builder, service));
     }
     hazards.extend(release::of_older_commit(builder));
+    hazards.extend(release::of_unread_override(builder));
+    hazards.extend(release::of_forgotten_environment(builder));
     hazards.extend(anonymous::of_leaving(builder));
     hazards.extend(empty_start::of_changed_drivers(builder, services));
     hazards.into_iter().map(PlanError::from).chain(errors).collect()
+}
+
+/// Returns the services that change and get the definition of the file. A hazard of the others runs already.
+fn redefined<'a>(builder: &PlanBuilder<'_>, services: &[&'a Service]) -> Vec<&'a Service> {
+    let (project, observed, intent) = (builder.project(), builder.observed(), builder.intent());
+    if matches!(intent, Intent::Restore { .. }) {
+        return Vec::new();
+    }
+    let actions = builder.steps().map(|step| &step.action);
+    let changes =
+        actions.filter(|action| !matches!(action, Action::AwaitService { .. } | Action::AwaitDependency { .. }));
+    let changed: BTreeSet<&str> = changes.filter_map(Action::service).collect();
+    let is_redefined =
+        |service: &&Service| changed.contains(service.name.as_str()) && intent.redefines(project, service, observed);
+    services.iter().copied().filter(is_redefined).collect()
 }
 
 fn of_major_version(builder: &PlanBuilder<'_>, service: &Service) -> Option<Hazard> {
@@ -79,6 +116,14 @@ fn of_major_version(builder: &PlanBuilder<'_>, service: &Service) -> Option<Haza
 /// Returns the attribute path of a service's mounts.
 pub(crate) fn mounts_of(service: &Service) -> String {
     format!("services.{}.volumes", service.name)
+}
+
+/// Returns the path of a file for a message: relative to the project folder, if it is in there.
+pub fn shown_file(project: &Project, file: &Path) -> String {
+    file.strip_prefix(&project.directory)
+        .unwrap_or(file)
+        .display()
+        .to_string()
 }
 
 /// A harmful change that a command would make.

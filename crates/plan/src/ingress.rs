@@ -11,7 +11,7 @@
 //! So no port closes and no connection is cut when projects change. Certificates stay secrets of
 //! the cluster. A host that was offline gets the current configuration from the cluster.
 //!
-//! A label of each service contains its routes. Only `tls: auto` keeps further state.
+//! A label of each service contains its routes. Only `tls: auto` and the list of former names keep further state.
 
 #[doc(hidden)]
 pub mod address;
@@ -21,6 +21,7 @@ mod claims;
 mod clash;
 mod difference;
 mod error;
+mod former_names;
 mod networks;
 mod notes;
 #[doc(hidden)]

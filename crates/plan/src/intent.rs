@@ -106,6 +106,8 @@ pub struct UpOptions {
     pub in_service: Option<InService>,
     /// `--strict`: an attribute that an engine ignores or alters is an error, not a warning.
     pub strict: bool,
+    /// The plan also has the values that stand in no Compose file, unless they seem secret.
+    pub show_values: bool,
     /// Also show the attributes that an engine did not apply when it created a container. Such a
     /// plan is not executed, because a new container would have the same differences.
     pub read_back: bool,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::{Action, Plan, Step, ingress};
+use hoist_base::difference::{Difference, Reason};
 use hoist_engine::ImageName;
 use hoist_hosts::ResourceChange;
 
@@ -69,23 +70,23 @@ impl Action {
 }
 
 impl Plan {
-    /// Returns the plan without these values in its differences.
-    #[doc(hidden)]
-    pub fn hiding(mut self, values: &hoist_base::difference::confidential::SecretValues) -> Plan {
+    /// Returns the plan after `hide` has taken the secret values out of its differences.
+    pub fn hiding(mut self, hide: impl Fn(&mut Difference)) -> Plan {
         for step in &mut self.steps {
             let mut reasons = vec![&mut step.reason];
             if let Action::ReplaceContainers { replacements, .. } = &mut step.action {
-                reasons.extend(replacements.iter_mut().map(|own| &mut own.reason));
+                reasons.extend(replacements.iter_mut().map(|replacement| &mut replacement.reason));
             }
-            reasons
-                .into_iter()
-                .flat_map(|own| &mut own.differences)
-                .for_each(|own| values.hide_in(own));
+            for Reason { text, differences } in reasons {
+                for difference in differences {
+                    let before = difference.to_string();
+                    hide(difference);
+                    *text = text.replace(&before, &difference.to_string());
+                }
+            }
         }
-        self.notes
-            .iter_mut()
-            .flat_map(|note| &mut note.differences)
-            .for_each(|own| values.hide_in(own));
+        let of_notes = self.notes.iter_mut().flat_map(|note| &mut note.differences);
+        of_notes.for_each(hide);
         self
     }
 

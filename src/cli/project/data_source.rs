@@ -8,7 +8,7 @@ use crate::ui::output::Output;
 use hoist_base::difference::confidential::SecretValues;
 use hoist_compose::jobs::BACKUP;
 use hoist_compose::model::{Encrypted, FileSource};
-use hoist_compose::{Project, Stages};
+use hoist_compose::{Diagnostic, Project, Stages};
 
 /// `production` stands for the project itself, unless it is an environment with files.
 pub fn load(name: &str, target: &Project, settings: &Settings, output: &Output) -> Result<Project, CliError> {
@@ -22,6 +22,7 @@ pub fn load(name: &str, target: &Project, settings: &Settings, output: &Output) 
         environment_resolution: false,
         container_names: false,
         unused_left_out: true,
+        only_reads_backups: target.environment.preview.is_some(),
         ..Stages::default()
     };
     let read = |reader| {
@@ -48,6 +49,7 @@ pub fn load(name: &str, target: &Project, settings: &Settings, output: &Output) 
             hint: Some("name another environment that has backups".to_owned()),
         });
     }
+    check_only_reads(name, &source, target)?;
     if may_fetch(&settings, output) {
         let mut job = source.clone();
         job.services.retain(|name, _| name == BACKUP);
@@ -57,6 +59,20 @@ pub fn load(name: &str, target: &Project, settings: &Settings, output: &Output) 
         source.secrets = job.secrets;
     }
     Ok(source)
+}
+
+/// The branch of a preview is root on the host that restores, and so gets the credentials of the repository.
+fn check_only_reads(name: &str, source: &Project, target: &Project) -> Result<(), CliError> {
+    let is_guarded = (target.environment.preview.as_ref()).is_some_and(|preview| !preview.may_share_backups);
+    if !is_guarded || source.places.has("x-backup.read_only") {
+        return Ok(());
+    }
+    let message =
+        format!("a preview would get the credentials with which its branch can delete the backups of `{name}`");
+    let hint = "name a secret with credentials that only read, as in `read_only: {environment: SECRET}` of this \
+        `x-backup`; to accept that, add `share_backups: true` to `x-preview`";
+    let place = source.places.nearest("x-backup").cloned();
+    Err(CliError::Compose(vec![Diagnostic::error(message, place).hint(hint)]))
 }
 
 /// Returns whether the job of the backups needs a variable that is encrypted.

@@ -15,6 +15,9 @@ use hoist_compose::load::{LoadedModel, load_in, load_model_in};
 use hoist_compose::model::{DockerApi, Encrypted};
 use hoist_compose::{Diagnostic, Loaded, Project, Stages};
 
+/// Stands for a variable that the files require, and that a viewer is not meant to have.
+const UNKNOWN_TO_VIEWER: &str = "hidden";
+
 /// The texts of a project's files, with the settings that belong to them.
 pub struct ProjectTexts {
     found: ProjectFiles,
@@ -49,6 +52,14 @@ impl ProjectTexts {
                     .filter(is_open)
                     .map(|name| (name, Encrypted::PLACEHOLDER.to_owned())),
             );
+        }
+        if settings.is_viewer {
+            for name in texts.iter().flat_map(|(_, text)| required_variables(text)) {
+                let value = found.variables.entry(name).or_default();
+                if value.is_empty() {
+                    UNKNOWN_TO_VIEWER.clone_into(value);
+                }
+            }
         }
         let strict = settings.strict;
         Ok(ProjectTexts {
@@ -89,6 +100,7 @@ impl ProjectTexts {
         let decrypted = encrypted.values.iter().filter(|_| encrypted.sealed_files.is_empty());
         self.output.hide(decrypted.filter(is_private));
         loaded.project.encrypted = encrypted;
+        loaded.project.unread_override.clone_from(&self.found.unread_override);
         self.reader.redact(&mut loaded.warnings);
         self.add_hints(&mut loaded.refused);
         loaded.warnings.splice(..0, self.found.unset_variables.iter().cloned());
@@ -131,6 +143,11 @@ impl ProjectTexts {
     /// Lists the environments that have a file.
     pub fn environments(&self) -> Vec<String> {
         self.found.originals.environments()
+    }
+
+    /// See [`ProjectFiles::add_private_files`].
+    pub(super) fn add_private_files(&self, project: &mut Project) {
+        self.found.add_private_files(project);
     }
 
     /// Warns of variables whose values are not those that their files seem to give.
@@ -215,6 +232,12 @@ fn possible_variables(text: &str) -> impl Iterator<Item = String> {
     hoist_compose::variables::of(&text.into())
         .into_keys()
         .chain(words.map(str::to_owned))
+}
+
+/// Returns the names in the expressions `${NAME:?}` and `${NAME?}`.
+fn required_variables(text: &str) -> impl Iterator<Item = String> {
+    let names = hoist_compose::variables::of(&text.into()).into_keys();
+    names.filter(|name| text.contains(&format!("${{{name}:?")) || text.contains(&format!("${{{name}?")))
 }
 
 /// Adds the project's name to the following lines of the log, and warns about an open Docker API.

@@ -15,7 +15,8 @@ use crate::cli::fetch::{EnvFiles, read_bytes, shown_path};
 use crate::cli::project;
 use crate::cli::settings::Settings;
 use crate::ui::output::Output;
-use hoist_compose::{Diagnostic, Loaded, Stages};
+use hoist_compose::load::load_in;
+use hoist_compose::{Diagnostic, Loaded, Project, Stages};
 
 pub struct ComposeFile {
     /// The path for messages.
@@ -32,6 +33,8 @@ pub struct Content {
     /// The merged files; without interpolation if `loaded` has errors.
     pub data: Value,
     pub loaded: Result<Loaded, Vec<Diagnostic>>,
+    /// The text of the first file.
+    text: String,
 }
 
 impl ComposeFile {
@@ -85,14 +88,20 @@ impl ComposeFile {
     /// Loads the project with this text for the file. Fails if it is invalid with and without
     /// interpolation.
     pub fn load(&self, text: &str) -> Result<Content, CliError> {
-        let stages = Stages {
-            env_files_required: false,
-            ..Stages::default()
-        };
-        let read = |path: &Path| EnvFiles::default().read(path);
-        let mut request = self.found.request(&self.texts, stages, &read);
+        let mut request = self.found.request(&self.texts, stages(), &read_sealed);
         request.files[0].1 = text.to_owned();
-        let loaded = hoist_compose::load(&request);
+        let is_for_developers = |(file, text): &mut (PathBuf, String)| {
+            Some(&*file) == self.found.found_override.as_ref() && !discovery::has_hosts(text)
+        };
+        let mut unread_override = self.found.unread_override.clone();
+        if discovery::has_hosts(text) {
+            unread_override = unread_override.or(request.files.pop_if(is_for_developers).map(|(file, _)| file));
+        }
+        let mut loaded = hoist_compose::load(&request);
+        if let Ok(Loaded { project, .. }) = &mut loaded {
+            self.found.add_private_files(project);
+            project.unread_override = unread_override;
+        }
         let data = match &loaded {
             Ok(loaded) => loaded.canonical.yaml_data(),
             Err(errors) => {
@@ -101,7 +110,28 @@ impl ComposeFile {
                 model.map_err(|_| CliError::Compose(errors.clone()))?.data()
             }
         };
-        Ok(Content { data, loaded })
+        let text = text.to_owned();
+        Ok(Content { data, loaded, text })
+    }
+
+    /// Returns the environment `production`, if the project itself would take secrets from a developer's environment
+    /// files to the pool. That environment need not have a file yet.
+    pub fn production(&self, content: &Content, settings: &Settings) -> Result<Option<Project>, CliError> {
+        if self.is_new {
+            return Ok(None);
+        }
+        let mut settings = settings.clone();
+        settings.env = Some("production".to_owned());
+        let found = discovery::find_new(&settings, &EnvFiles::default())?;
+        let texts = (found.files.iter()).map(|file| project::read(&settings.environment.directory, file));
+        let mut request = found.request(&texts.collect::<Result<Vec<_>, _>>()?, stages(), &read_sealed);
+        request.files[0].1.clone_from(&content.text);
+        // The errors of the files are those of `content`.
+        let Ok(Loaded { mut project, .. }) = load_in(&request, found.overlay.as_ref()) else {
+            return Ok(None);
+        };
+        found.add_private_files(&mut project);
+        Ok(hoist_plan::hazard::inherits_secret_variables(&project).then_some(project))
     }
 
     /// Writes the file with the keys of `pool`, if the project still loads as far as before.
@@ -132,7 +162,18 @@ impl ComposeFile {
     }
 }
 
-fn create(path: &Path, text: &str) -> io::Result<()> {
+fn stages() -> Stages {
+    Stages {
+        env_files_required: false,
+        ..Stages::default()
+    }
+}
+
+fn read_sealed(path: &Path) -> io::Result<Vec<u8>> {
+    EnvFiles::default().read(path)
+}
+
+pub fn create(path: &Path, text: &str) -> io::Result<()> {
     write_next_to(path, text, 0o666)?.persist_noclobber(path)?;
     Ok(())
 }

@@ -10,12 +10,13 @@ use hoist_compose::{Diagnostic, Project, Service, Severity};
 use hoist_engine::Observation;
 use hoist_plan::data::Ties;
 use hoist_plan::data::disposable::is_disposable;
+use hoist_plan::hazard::shown_file;
 use hoist_plan::resources::project_files;
 use hoist_plan::swarm::runtime::{self, Runtime};
 use hoist_plan::swarm::service_spec::port_mode;
 
-/// Prints the differences, and the findings that would stop `up`.
-pub fn report(before: &Content, after: &Content, output: &Output) {
+/// Prints the differences, and the findings that would stop `up`: that of `production`, if there is one.
+pub fn report(before: &Content, after: &Content, production: Option<&Project>, output: &Output) {
     let loaded = match &after.loaded {
         Ok(loaded) => loaded,
         Err(errors) => return report_obstacles(errors, output),
@@ -23,6 +24,15 @@ pub fn report(before: &Content, after: &Content, output: &Output) {
     let project = &loaded.project;
     let ties = Ties::current(project, &Observation::default());
     let mut notes: IndexSet<String> = IndexSet::new();
+    if let Some(file) = &project.unread_override {
+        notes.insert(format!(
+            "`{}` stays for `docker compose`, and is not read",
+            shown_file(project, file)
+        ));
+    }
+    if production.is_some() {
+        notes.insert("`--env production` keeps the secrets of this machine off the pool".to_owned());
+    }
     for service in project.services.values() {
         let own = of_service(project, service, &ties).into_iter();
         notes.extend(own.map(|note| format!("`{}` {note}", service.name)));
@@ -39,7 +49,8 @@ pub fn report(before: &Content, after: &Content, output: &Output) {
     for note in notes {
         output.remark(&format!("- {note}"));
     }
-    report_obstacles(&loaded.refused, output);
+    let hazards = crate::cli::project::first_hazards(production.unwrap_or(project));
+    report_obstacles(&[loaded.refused.clone(), hazards].concat(), output);
 }
 
 fn report_obstacles(errors: &[Diagnostic], output: &Output) {
@@ -70,7 +81,7 @@ fn of_service(project: &Project, service: &Service, ties: &Ties) -> Vec<String> 
         Err(error) => notes.push(format!("cannot run: {error}")),
     }
     if service.build.is_some() {
-        notes.push("gets its built image as a copy; add `--build` after a code change".to_owned());
+        notes.push("gets its built image as a copy".to_owned());
     }
     for source in ties.sources(&service.name) {
         notes.push(format!("is pinned to the host that has the data of `{}`", source.key));

@@ -1,9 +1,9 @@
-//! Implements `hoist init`. It writes one Compose file, after all questions and checks.
+//! Implements `hoist init`. It writes one Compose file and missing `.dockerignore`s, after all questions and checks.
 
 mod cloud;
 mod compose_file;
 mod differences;
-mod dockerfile;
+mod dockerignore;
 mod host_choice;
 mod insertion;
 mod next_command;
@@ -23,6 +23,7 @@ use questions::Questions;
 ///
 /// An existing Compose file gets `x-hosts`, and keeps its comments and order. A folder with only a
 /// Dockerfile gets a `compose.yaml` that serves the port of `EXPOSE` on port 80 of the hosts.
+/// A build context without a `.dockerignore` gets one that lists the files with secrets.
 /// Nothing else changes. Without an option, Hoist asks for the hosts.
 #[derive(Debug, Args)]
 pub struct InitArguments {
@@ -43,6 +44,7 @@ pub async fn init(arguments: InitArguments, settings: &Settings, output: &Output
     let given = HostChoice::of(arguments)?;
     let file = ComposeFile::find(settings, &questions, output)?;
     let before = file.load(file.text())?;
+    let mut next = settings.clone();
     let choice = if before.data.get("x-hosts").is_some() {
         let message = format!("the project of `{}` already has", file.name);
         let Some(choice) = given.filter(|choice| choice.is_in(&before.data)) else {
@@ -61,13 +63,21 @@ pub async fn init(arguments: InitArguments, settings: &Settings, output: &Output
             HostChoice::Openstack(name) => Box::pin(cloud::pool(name.as_deref(), &before, settings, output)).await?,
         };
         let after = file.add(&pool, &before, settings.dry_run, output)?;
-        differences::report(&before, &after, output);
+        if let (Ok(loaded), false) = (&after.loaded, settings.dry_run) {
+            dockerignore::write_missing(&loaded.project, output)?;
+        }
+        let production = match choice {
+            HostChoice::Local(_) => None,
+            HostChoice::Ssh(_) | HostChoice::Openstack(_) => file.production(&after, settings)?,
+        };
+        differences::report(&before, &after, production.as_ref(), output);
+        next.env = production.and_then(|project| project.environment.name);
         choice
     };
     if settings.dry_run {
         return Ok(());
     }
-    let command = next_command::up(&choice.ssh_hosts()?, settings);
+    let command = next_command::up(&choice.ssh_hosts()?, &next);
     output.remark(&format!("\nNext, run `{command}`"));
     Ok(())
 }

@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::json;
 
 use super::questions::Questions;
-use super::{dockerfile, insertion, usage};
+use super::{insertion, usage};
 use crate::cli::error::CliError;
 use crate::cli::project;
 use crate::ui::output::Output;
@@ -23,7 +23,7 @@ pub fn for_folder(folder: &Path, questions: &Questions<'_>, output: &Output) -> 
         ),
         other => other,
     })?;
-    let mut exposed = dockerfile::exposed_ports(&text);
+    let mut exposed = hoist_engine::exposed_ports(&text);
     let mut service = json!({"build": "."});
     if let Some(port) = page_port(&exposed, questions)? {
         service["x-ingress"] = json!({"port": port});

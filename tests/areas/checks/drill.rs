@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use hoist_test_support::{Project, docker, json, wait_for};
+use hoist_test_support::{Project, docker, inside, json, try_inside, wait_for};
 use serde_json::{Value, json};
 
 use crate::shared::projects::project;
@@ -127,6 +127,18 @@ fn kept_twin_stays_until_it_is_removed() {
     project.signal_when("fault 1 of", "-INT", &words).exits(130);
     let services = docker(&["exec", &format!("hoist-{twin}-lab-1"), "docker", "service", "ls"]);
     assert!(services.contains("_store"), "{services}");
+    // The host itself reaches this machine, and its containers do not.
+    let host = format!("hoist-{twin}-lab-1");
+    let gateway = inside(&host, "ip route | awk '/^default/ { print $3 }'");
+    let outside = std::net::TcpListener::bind((gateway.as_str(), 0)).unwrap();
+    let connect = format!("nc -w 2 {gateway} {} -e true", outside.local_addr().unwrap().port());
+    let image = "$(docker ps --filter name=_store --format {{.Image}})";
+    try_inside(&host, &format!("docker run --rm --network host {image} {connect}")).succeeds();
+    try_inside(
+        &host,
+        &format!("docker exec $(docker ps --quiet --filter name=_store) {connect}"),
+    )
+    .exits(1);
     project.hoist(&["drill", "--remove"]);
     assert_eq!(resources(&twin), "");
 }

@@ -109,6 +109,15 @@ pub fn on_pool(pool: &Pool) {
     project.hoist(&["up"]);
     in_both("grep 2 /app.conf; grep written /data/seed");
 
+    // A copy goes also from a writable mount, once the file counts as private.
+    project.write("data/.env", "KEY=1");
+    project.write(".hoistignore", "data/seed\n!data/.env");
+    project.hoist(&["up"]);
+    in_both("grep KEY /data/.env");
+    project.write(".hoistignore", "data/seed");
+    assert!(project.stderr_of(0, &["up"]).contains("lost its copy of `./data/.env`"));
+    in_both("test ! -e /data/.env; cat /data/sub/rows");
+
     fs::remove_dir_all(project.path("former")).unwrap();
     symlink("/etc", project.path("former")).unwrap();
     project.run(&["up"]).fails(9, &["leads out of the project"]);

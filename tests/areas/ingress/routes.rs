@@ -216,7 +216,11 @@ fn paths_and_log(site: &Site) {
             &[&format!("HTTP/1.1 {seen}\n"), "x-forwarded-prefix: /api\n"],
         );
     }
-    get(site, "https://shop.test/hidden", &[]);
+    let forged = get(site, "https://shop.test/hidden", &["-H", "X-Forwarded-Prefix: /forged"]);
+    assert!(
+        forged.contains("x-forwarded-proto") && !forged.contains("forged"),
+        "{forged}"
+    );
     let log = site.project.hoist(&["logs", "hoist-ingress", "web"]);
     assert!(
         log.contains(r#"GET "shop.test" "/api/v1/a" 200"#) && !log.contains("hidden"),

@@ -163,6 +163,7 @@ fn only_nodes_get_through(pool: &Pool) {
     servers.on(1, &format!("iptables -I OUTPUT -d {own} -j DROP"));
     let forged = servers.arrivals(outsider, member, 0, "198.51.100.1");
     inside(outsider, "ip link delete public");
+    servers.on(0, "ip link delete public");
     servers.on(1, &format!("iptables -D OUTPUT -d {own} -j DROP"));
     assert_eq!(forged, 0);
     pool.wait_for_overlay(1, 0);

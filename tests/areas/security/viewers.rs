@@ -5,7 +5,7 @@ mod client;
 use std::time::Duration;
 
 use base64::prelude::*;
-use hoist_test_support::{LocalHost, Project, Running, docker, inside, json, run, run_parts, wait_for};
+use hoist_test_support::{CommandResult, LocalHost, Project, Running, docker, inside, json, run, run_parts, wait_for};
 use serde_json::Value;
 
 use self::client::{Session, files, unpacked, with_key};
@@ -116,6 +116,7 @@ fn viewer_only_reads() {
         &pool,
         &[
             ("commands", Pool::commands),
+            ("no_files", Pool::without_files_or_variables),
             ("page", Pool::page),
             ("plan", Pool::plan),
             ("skill", Pool::skill),
@@ -226,10 +227,38 @@ impl Pool {
             "viewer ls",
             "ci create x",
             "audit",
+            "exec web true",
+            "backup now",
         ] {
             self.viewer.run(&words(command)).fails(2, &["this access only reads"]);
         }
         run(&mut self.viewer.command_of("other", &["ps"])).fails(29, &["sees only project"]);
+    }
+
+    fn without_files_or_variables(&self) {
+        let mut bare = Project::new(env!("CARGO_BIN_EXE_hoist"), "viewer");
+        bare.set("DOCKER_HOST", "unix:///nowhere");
+        bare.set("HOIST_CREDENTIALS", &self.value);
+        let expected = self.operator.run(&words("status --format json"));
+        let services =
+            |result: &CommandResult| (result.code, json(&result.stdout)["services"].as_array().unwrap().len());
+        let run_bare = |command: &str| run(bare.command(&words(command)).env_remove("COMPOSE_PROJECT_NAME"));
+        assert_eq!(services(&run_bare("status --format json")), services(&expected));
+        for (command, text) in [
+            ("ps", "web"),
+            ("history", "up"),
+            ("hosts ls", "lab-1"),
+            ("backup ls", "VOLUME"),
+        ] {
+            assert!(run_bare(command).succeeds().stdout.contains(text), "{command}");
+        }
+        assert_eq!(run_bare("ls --quiet").succeeds().stdout.trim(), self.operator.name);
+
+        let file = std::fs::read_to_string(self.viewer.path("compose.yaml")).unwrap();
+        let secrets = "services: {web: {env_file: missing.env, environment: {KEY: '${KEY:?}'}}}";
+        bare.compose(&format!("{file}\n---\nname: {}\n{secrets}", self.operator.name));
+        assert!(run_bare("status").stdout.contains("web"));
+        assert!(run_bare("plan").succeeds().stdout.contains("environment.KEY"));
     }
 
     fn page(&self) {
@@ -300,7 +329,9 @@ impl Pool {
 
     fn answers(&self) {
         let file = std::fs::read_to_string(self.operator.path("compose.yaml")).unwrap();
-        let broken = "\n  broken: {image: busybox, command: [/marker-missing], restart: 'no'}\njobs:";
+        let broken = "
+  broken: {image: busybox, command: [/marker-missing], restart: 'no', deploy: {update_config: {failure_action: pause}}}
+jobs:";
         self.operator.write("broken.yaml", &file.replace("\njobs:", broken));
         self.operator.run(&["-f", "broken.yaml", "up"]).exits(32);
         let hosts = self.operator.hosts();

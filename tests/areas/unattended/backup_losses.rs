@@ -270,7 +270,8 @@ fn new_pools_and_environments_lose_no_data() {
     assert_ne!(staging_row(), row);
     lab.hoist(&format!("{restore} --delete-replaced"));
     assert_eq!(staging_row(), row);
-    let settings = format!("x-backup: {{repository: '{repository}-staging'}}");
+    let settings =
+        format!("x-backup: {{repository: '{repository}-staging'}}\nsecrets: {{password: {{}}, id: {{}}, known: {{}}}}");
     lab.project.write("compose.staging.yaml", &settings);
     assert_has(&lab.hoist(restore), &["the replaced data is snapshot"]);
     lab.hoist("--env staging down --volumes");

@@ -41,6 +41,7 @@ secrets: {token: {external: true}}
 fn twin_of(file: &str) -> Twin {
     let real = project(file);
     let options = TwinOptions {
+        outside_access: true,
         name: twin::name(&real, Path::new("/state")),
         most_hosts: 4,
         host_image: None,

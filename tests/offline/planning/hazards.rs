@@ -1,6 +1,7 @@
 //! Tests which changes of a pool's data are made safely, and which are refused.
 
 mod anonymous;
+mod exposure;
 
 use hoist::plan::data::implicit;
 use hoist::plan::hazard::{self, Hazard};

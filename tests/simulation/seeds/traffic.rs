@@ -79,7 +79,9 @@ fn only_a_version_that_fails_more_requests_is_rolled_back() {
         let quiet = release(pool, state, 1).await;
         assert!(quiet.ending == Ending::Succeeded && quiet.warnings.concat().contains("too few requests"));
         let share = || {
-            if running(pool).concat().contains("1.3") {
+            // A trial replica gets no requests.
+            let service = pool.with(|state| observed::of_cluster(state, "/services/shop_web"));
+            if service.unwrap()["Spec"].to_string().contains("nginx:1.3") && running(pool).concat().contains("1.3") {
                 0.2
             } else {
                 0.02
@@ -87,10 +89,10 @@ fn only_a_version_that_fails_more_requests_is_rolled_back() {
         };
         visiting(pool, share, async {
             for _ in 0..2 {
-                let ending = release(pool, state, 3).await.ending;
+                let Outcome { ending, warnings, .. } = release(pool, state, 3).await;
                 assert!(
                     matches!(&ending, Ending::Failed(text) if text.contains("with 5xx")),
-                    "{ending:?}"
+                    "{ending:?}: {warnings:?}"
                 );
                 assert_eq!(running(pool), ["web of nginx:1.1"]);
                 assert_eq!(pool.with(observed::revisions).len(), 2);

@@ -339,7 +339,7 @@ fn port_moves_to_the_loopback_address() {
             "services: {{db: {{image: 'app:1', init: true, ports: [{port}], volumes: ['data:/d']}}}}\nvolumes: {{data: {{}}}}"
         ))
     };
-    let files = ["{target: 5432, published: 5432, mode: host}", "'127.0.0.1:5432:5432'"].map(file);
+    let files = ["'0.0.0.0:5432:5432'", "'127.0.0.1:5432:5432'"].map(file);
     without_shop(async |pool, state| {
         run_all_in(pool, state, &files.map(|file| (file, Command::Up))).await;
         let all = pool.with(|state| observed::of_cluster(state, "/services")).unwrap();

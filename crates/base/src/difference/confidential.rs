@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 /// Words in the name of an attribute, or in an argument of a command, that indicate a secret value.
-const WORDS: [&str; 21] = [
+const WORDS: [&str; 22] = [
     "auth",
     "authorization",
     "bearer",
@@ -23,6 +23,7 @@ const WORDS: [&str; 21] = [
     "salt",
     "secret",
     "secrets",
+    "sk",
     "token",
     "webhook",
 ];
@@ -36,7 +37,7 @@ pub fn is_confidential<'a>(path: &str, values: impl IntoIterator<Item = &'a Valu
 pub fn mentions_secret(text: &str) -> bool {
     // In JSON, the letter of an escape would become part of the next word.
     let text = text.replace("\\n", " ").replace("\\t", " ");
-    has_password_in_url(&text) || (text.contains([' ', '=', ':', ',']) && has_secret_word(&text))
+    password_in_url(&text).is_some() || (text.contains([' ', '=', ':', ',']) && has_secret_word(&text))
 }
 
 /// The texts that would reveal some secrets: each line, and the value of a line `NAME=VALUE`.
@@ -123,7 +124,7 @@ impl SecretValues {
 
 fn seems_secret(value: &Value) -> bool {
     match value {
-        Value::String(text) => has_password_in_url(text) || text.contains("PRIVATE KEY"),
+        Value::String(text) => password_in(text).is_some() || text.contains("PRIVATE KEY"),
         // An argument such as `--password=x`, or an option that another argument follows.
         Value::Array(items) => items.iter().any(|item| {
             let argument = item.as_str().filter(|text| text.starts_with('-') || text.contains('='));
@@ -157,12 +158,22 @@ fn has_secret_word(text: &str) -> bool {
     })
 }
 
-/// Returns whether the text has a URL with a password: `postgres://user:password@db`.
-fn has_password_in_url(text: &str) -> bool {
-    text.split("://").skip(1).any(|rest| {
-        let url_authority = rest.split(['/', '?', '#', ' ']).next().unwrap_or_default();
-        let login = url_authority.rsplit_once('@').map(|(login, _)| login);
-        login.is_some_and(|login| login.contains(':'))
+/// Returns the password of a URL or of a connection string such as `Server=db;Password=x`.
+pub fn password_in(text: &str) -> Option<&str> {
+    let mut pairs = text
+        .split([';', '&', '?', ' ', ','])
+        .filter_map(|part| part.split_once('='));
+    let of_pair = pairs.find(|(name, value)| !value.is_empty() && !name.contains('/') && has_secret_word(name));
+    password_in_url(text).or(of_pair.map(|(_, value)| value))
+}
+
+/// Returns the password of `postgres://user:password@db`. People do not escape a `/` in it.
+fn password_in_url(text: &str) -> Option<&str> {
+    text.split("://").skip(1).find_map(|rest| {
+        let (login, _) = rest.split(' ').next()?.rsplit_once('@')?;
+        let (user, password) = login.split_once(':')?;
+        let is_port = (password.split_once(['/', '?', '#'])).is_some_and(|(port, _)| port.parse::<u16>().is_ok());
+        (!user.contains('/') && !is_port).then_some(password)
     })
 }
 
@@ -185,6 +196,10 @@ mod tests {
             ("environment.PGPASSWORD", json!("a")),
             ("environment.AWS_ACCESS_KEY_ID", json!("a")),
             ("environment.DATABASE_URL", json!("postgres://shop:hunter2@db/shop")),
+            ("environment.CONN", json!("Server=db;Password=x")),
+            ("environment.DB_URL", json!("mysql://db/shop?password=x")),
+            ("environment.DB_URL", json!("mysql://shop:a/b@db/shop")),
+            ("environment.STRIPE_SK", json!("a")),
             ("logging.options.splunk-token", json!("a")),
             ("command", json!(["redis-server", "--requirepass", "a"])),
             ("command", json!(["server", "--api-token=a"])),
@@ -196,6 +211,7 @@ mod tests {
             ("environment.MODE", json!("fast")),
             ("environment.KEYBOARD", json!("de")),
             ("environment.URL", json!("http://example.org/a@b:c")),
+            ("environment.URL", json!("http://example.org:8080/a@b")),
             ("command", json!(["sleep", "1"])),
             ("image", json!("registry.example.org:5000/web:2")),
         ] {

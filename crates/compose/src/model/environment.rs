@@ -1,5 +1,7 @@
 //! Defines how a project relates to the other deployments of the same files.
 
+use std::path::PathBuf;
+
 use crate::overlay::preview;
 
 /// A deployment such as `staging`. The default stands for a project without `--env`.
@@ -19,6 +21,29 @@ pub struct Environment {
     pub is_guest: bool,
     /// `Some` if it is a preview.
     pub preview: Option<PreviewSettings>,
+    /// The keys of the secrets that its services would get from the project, although its own files do not say so.
+    pub inherited_secrets: Vec<String>,
+    /// The same for the variables of environment files, secret or not.
+    pub inherited_variables: Vec<InheritedVariable>,
+}
+
+/// A variable that an environment uses with the project's value.
+#[derive(Clone, PartialEq, Eq)]
+pub struct InheritedVariable {
+    /// Its name in the file.
+    pub name: String,
+    /// May be secret.
+    pub value: String,
+    /// The project's environment file that sets it.
+    pub file: PathBuf,
+    /// The path of an attribute that has the value, such as `services.web.environment.KEY`.
+    pub attribute: String,
+}
+
+impl std::fmt::Debug for InheritedVariable {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "InheritedVariable({})", self.name)
+    }
 }
 
 /// The settings of `x-preview`.
@@ -32,11 +57,19 @@ pub struct PreviewSettings {
     pub data: Option<String>,
     /// Whether the project's own file lets previews run on its pool.
     pub may_share_pool: bool,
+    /// Whether the branch may have the credentials with which `data` writes its backups.
+    pub may_share_backups: bool,
 }
 
 impl Environment {
-    /// The top-level key that keeps all but `known` and `is_guest` in stored files.
+    /// The top-level key that keeps all but `known`, `is_guest` and the inherited values in stored files.
     pub(crate) const KEY: &str = "x-hoist-environment";
+
+    /// Returns the word in the names of its files.
+    pub fn family(&self) -> Option<&str> {
+        let name = self.name.as_deref()?;
+        Some(if self.preview.is_some() { preview::NAME } else { name })
+    }
 
     /// Returns whether its pool is not its alone.
     pub fn may_be_guest(&self) -> bool {

@@ -152,6 +152,8 @@ pub struct Firewall {
     pub open_ports: Vec<(u16, super::Protocol)>,
     /// Whether containers can reach the metadata service of a cloud.
     pub metadata_access: bool,
+    /// Whether containers can reach only each other. No file sets it: it is for the twin of a drill.
+    pub confines_containers: bool,
 }
 
 /// `x-pool.host_updates`: the order and speed of host updates that stop the engine.

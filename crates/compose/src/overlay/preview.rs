@@ -20,6 +20,8 @@ pub const NAME: &str = "preview";
 const KEY: &str = "x-preview";
 /// The key of [`KEY`] with which the project's own file allows previews on its pool.
 const SHARE_POOL: &str = "share_pool";
+/// The key with which the file of the previews accepts that a branch can delete the backups of `data`.
+const SHARE_BACKUPS: &str = "share_backups";
 /// The most characters of a branch that stay in a name. Project, preview and service must fit one label of DNS.
 const STEM: usize = 28;
 
@@ -121,7 +123,10 @@ impl Derivation<'_> {
                 SHARE_POOL if !is(|own| own == "true" || own == "false") => {
                     ("`share_pool` must be `true` or `false`", KEYS)
                 }
-                "expires" | "limit" | "data" | SHARE_POOL => continue,
+                SHARE_BACKUPS if !matches!(value.as_deref(), Some("true" | "false")) => {
+                    ("`share_backups` must be `true` or `false`", KEYS)
+                }
+                "expires" | "limit" | "data" | SHARE_POOL | SHARE_BACKUPS => continue,
                 _ => ("`x-preview` has no such key", KEYS),
             };
             findings.error_hint(message, &entry.key, hint);
@@ -130,10 +135,10 @@ impl Derivation<'_> {
         let or = |key, default: &str| (key, Node::text(text(written, key).as_deref().unwrap_or(default), place));
         let is_allowed = self.of_base(&[KEY, SHARE_POOL]).and_then(Node::scalar_text).as_deref() == Some("true");
         let allowance = (SHARE_POOL, Node::boolean(is_allowed, place));
-        Node::map(
-            place,
-            [or("expires", "3d"), or("limit", "10"), or("data", ""), allowance],
-        )
+        let shares_backups = text(written, SHARE_BACKUPS).as_deref() == Some("true");
+        let backups = shares_backups.then(|| (SHARE_BACKUPS, Node::boolean(true, place)));
+        let settings = [or("expires", "3d"), or("limit", "10"), or("data", ""), allowance];
+        Node::map(place, settings.into_iter().chain(backups))
     }
 
     /// Returns the top-level entries of a kind that only the project's files name.
@@ -150,5 +155,6 @@ pub(super) fn read(node: &Node) -> Option<PreviewSettings> {
         limit: text(node, "limit")?.parse().ok()?,
         data: text(node, "data").filter(|own| !own.is_empty()),
         may_share_pool: flag(node, SHARE_POOL),
+        may_share_backups: flag(node, SHARE_BACKUPS),
     })
 }

@@ -21,11 +21,14 @@ const SCHEDULE: Object = closed(&[
 ])
 .requires(&["cron"]);
 
+const READ_ONLY: Object = closed(&[key("environment", TEXT), key("files", Map(&NOT_EMPTY, &TEXT))]);
+
 pub const BACKUP: Syntax = In(&closed(&[
     key("repository", TEXT),
     key("password", TEXT),
     key("environment", TEXT),
     key("files", Map(&NOT_EMPTY, &TEXT)),
+    key("read_only", In(&READ_ONLY)),
     key("schedule", TEXT),
     key("timezone", TEXT),
     key("timeout", DURATION),

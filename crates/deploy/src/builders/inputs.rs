@@ -4,8 +4,8 @@ use crate::event::{Events, ImageProgress};
 use crate::state::contents::content_of;
 use hoist_compose::model::{Build, NamedContext};
 use hoist_compose::{Project, Service};
-use hoist_engine::error::cause_chain;
-use hoist_engine::{BuildEnvironment, BuildEvent, BuildInputs, EngineError, ImageName, Logins};
+use hoist_engine::error::{Logged, cause_chain};
+use hoist_engine::{BuildEnvironment, BuildEvent, BuildInputs, EngineError, ImageName, Logins, private_copies};
 
 /// Returns `build` of a service with its platform, and with images in place of other services.
 pub(crate) fn settings(project: &Project, service: &Service) -> Option<Build> {
@@ -31,6 +31,9 @@ pub(crate) async fn read(
     logins: &Logins,
     environment: &BuildEnvironment,
 ) -> Result<BuildInputs, EngineError> {
+    if !project.hosts.is_empty() {
+        refuse_private_copies(project, image, build)?;
+    }
     let secrets = build.secrets.iter().map(|(id, key)| {
         let reason = match project.secrets.get(key).map(|secret| content_of("secret", key, secret)) {
             Some(Ok(Some(content))) => return Ok((id.clone(), content)),
@@ -48,6 +51,23 @@ pub(crate) async fn read(
         environment: environment.clone(),
         directory: project.directory.clone(),
         credentials: logins.for_build().await,
+    })
+}
+
+/// `up` has refused this as a hazard before. Other commands find it only when they build.
+fn refuse_private_copies(project: &Project, image: &ImageName, build: &Build) -> Result<(), EngineError> {
+    // The build itself fails for a file that cannot be read.
+    let copies = private_copies(build, &project.private_files)
+        .logged()
+        .unwrap_or_default();
+    let names: Vec<String> = copies.values().flatten().map(|name| format!("`{name}`")).collect();
+    if names.is_empty() {
+        return Ok(());
+    }
+    Err(EngineError::BuildRefused {
+        image: image.to_string(),
+        reason: format!("it would copy {}", names.join(", ")),
+        hint: "add each as a line to `.dockerignore`, after a `!` if the image needs it",
     })
 }
 

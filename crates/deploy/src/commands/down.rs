@@ -67,7 +67,7 @@ pub fn down(
     options: DownOptions,
 ) -> BoxFuture<'_, Result<(), DeployError>> {
     Box::pin(async move {
-        let options = for_environment(&project, operator, &options);
+        let options = for_environment(&project, operator, &options).await?;
         let flags = [
             ("--volumes", options.what.volumes),
             ("--remove-orphans", options.what.remove_orphans),
@@ -84,24 +84,40 @@ pub fn down(
     })
 }
 
-fn for_environment(project: &Project, operator: &Operator, options: &DownOptions) -> DownOptions {
-    let environment = &project.environment;
-    if options.hosts && environment.shares_pool {
-        let message = format!(
-            "the hosts stay: pool `{}` is that of project `{}`",
-            project.pool.name, environment.base
-        );
-        operator
-            .events
-            .warn_with(message, "`hoist hosts down` removes them once no project runs there");
+async fn for_environment(
+    project: &Project,
+    operator: &Operator,
+    options: &DownOptions,
+) -> Result<DownOptions, DeployError> {
+    let (environment, mut options) = (&project.environment, options.clone());
+    if options.hosts
+        && environment.shares_pool
+        && let Some(reason) = Box::pin(why_hosts_stay(project, operator, options.force)).await?
+    {
+        let hint =
+            "`down --hosts` of the last project removes them; `hoist hosts down --force` deletes all that they have";
+        operator.events.warn_with(format!("the hosts stay: {reason}"), hint);
+        options.hosts = false;
     }
-    let mut options = options.clone();
-    options.hosts &= !environment.shares_pool;
     // The branch that had further services may be gone.
     if environment.preview.is_some() && options.what.volumes && options.what.services.is_empty() {
         (options.what.whole, options.what.remove_orphans) = (true, true);
     }
-    options
+    Ok(options)
+}
+
+/// Returns why an environment may not remove the pool that it shares. Not even `--force` takes it from the others.
+async fn why_hosts_stay(project: &Project, operator: &Operator, force: bool) -> Result<Option<String>, DeployError> {
+    let (survey, name) = (pool::survey(project, &operator.quiet()).await?, &project.pool.name);
+    let Some(manager) = &survey.engines.manager else {
+        // Without `--force`, the removal itself refuses hosts that may have data.
+        let is_unknown = force && survey.may_have_a_cluster();
+        return Ok(is_unknown.then(|| format!("pool `{name}` does not say which projects use it")));
+    };
+    let (_, mut others) = pool::users::of(manager).await?;
+    others.remove(&project.name);
+    let others: Vec<String> = others.iter().map(|other| format!("`{other}`")).collect();
+    Ok((!others.is_empty()).then(|| format!("pool `{name}` also has {}", others.join(", "))))
 }
 
 /// Removes all of a project if it is a preview that has expired, and returns whether it was one.
@@ -159,7 +175,7 @@ pub fn plan<'a>(
     options: &'a DownOptions,
 ) -> BoxFuture<'a, Result<Plan, DeployError>> {
     Box::pin(async move {
-        let options = &for_environment(project, operator, options);
+        let options = &for_environment(project, operator, options).await?;
         let planner = Down::new(project, options);
         let mut run = Run::new(
             Command::new(&Arc::new(project.clone()), operator, None, ""),

@@ -66,10 +66,12 @@ impl History {
 fn redaction<'a>(project: &Project, revisions: impl IntoIterator<Item = &'a Revision>) -> Redaction {
     let current = project.canonical.loadable_yaml();
     let mut all = vec![current.as_str()];
+    let mut supplied = project.supplied.clone();
     for revision in revisions {
         all.push(&revision.applied.project);
+        supplied.add(&revision.supplied);
     }
-    Redaction::of(all)
+    Redaction::of(all, supplied)
 }
 
 /// Removes all but the last `keep` revisions, the failed changes, and the configs and secrets that

@@ -106,6 +106,17 @@ pub async fn list_jobs(project: &Project, operator: &Operator) -> Result<Vec<Job
     Ok(all)
 }
 
+/// Returns only the last backup of each volume.
+///
+/// # Errors
+///
+/// No manager answers.
+pub async fn list_backups(project: &Project, operator: &Operator) -> Result<Vec<BackupSummary>, DeployError> {
+    let pool = pool_of(project, operator, survey(project, operator).await?.as_ref())?;
+    let (observed, _silent) = observe::observe_reachable(&pool.engines, &project.name).await?;
+    Ok(jobs::backups(project, &observed))
+}
+
 /// A summary with the facts behind it.
 pub struct Details {
     pub summary: Summary,

@@ -253,6 +253,7 @@ impl<'a> HostChangeContext<'a> {
         if joining.is_empty() {
             return Ok(());
         }
+        crate::pool::protection::check_newcomers(self.project, ready, joining)?;
         let by_file = encryption::is_on(self.project, self.nodes) && ready.iter().all(|ready| ready.facts.esp);
         let encrypts = match leader {
             // With `false`, this command may be about to recreate the networks.

@@ -149,7 +149,8 @@ async fn one(
         handover.drain(host, Purpose::Leave).await?;
         report_progress(HostProgress::Removing);
         let remaining = remaining_engine(host, engines).await;
-        if let Some(node) = ObservedNode::of_host(nodes, &host.name).filter(|_| host.provider == ProviderKind::Ssh) {
+        let node = ObservedNode::of_host(nodes, &host.name).filter(|_| host.provider == ProviderKind::Ssh);
+        if let Some(node) = node {
             release_machine(host, node, remaining.is_some(), engines, operator).await?;
         }
         let manager = bootstrap::remove_host(&host.pool, &host.name, engines, operator.service_timeout).await?;
@@ -157,6 +158,11 @@ async fn one(
             // The node of a demoted manager may be removed while its engine reconnects.
             bootstrap::leave(host, engine, &operator.runtime).await?;
             super::address::release(host, nodes, operator).await?;
+        }
+        // After an interruption, the engine has left already.
+        let has_left = node.is_some_and(|node| node.labels.contains_key(labels::LEAVING));
+        if remaining.is_some() || has_left && engines.hosts.contains_key(&host.name) {
+            bootstrap::close_machine(host, &operator.runtime).await?;
         }
         let provider = providers.of_host(host)?;
         match removal {
@@ -197,12 +203,13 @@ async fn release_machine(
             })?;
             trust::delete_pool_key(host, operator).await;
             firewall::release(host, operator).await;
+            bootstrap::close_machine_later(host, &operator.runtime).await?;
         }
         // After an interrupted removal, the engine may have left. It does so without the key.
         None if node.labels.contains_key(labels::LEAVING) => {}
         None => {
             let message = format!(
-                "host `{}` does not answer, so its machine keeps the pool key",
+                "host `{}` does not answer, so its machine keeps the pool key and its Docker API",
                 host.name
             );
             trust::warn_of_pool_key(operator, message);

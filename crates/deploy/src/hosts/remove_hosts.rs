@@ -412,8 +412,20 @@ async fn check_unused(
     if users.is_empty() {
         return Ok(unlisted);
     }
+    let base = match project.environment.name {
+        Some(_) => &project.environment.base,
+        None => &project.name,
+    };
+    let removal = |name: &String| {
+        if *name == project.name {
+            return Some("hoist down".to_owned());
+        }
+        let environment = name.strip_prefix(base)?.strip_prefix('-')?;
+        (project.is_sibling(name)).then(|| format!("hoist --env {environment} down"))
+    };
     Err(DeployError::PoolInUse {
         pool: project.pool.name.clone(),
+        removals: users.iter().filter_map(removal).collect(),
         projects: users.into_iter().collect(),
     })
 }
@@ -431,6 +443,7 @@ async fn remove_with_all(host: &Host, survey: &PoolSurvey, operator: &Operator) 
             super::trust::leave_pool(host, engine, operator).await?;
             super::address::release(host, &survey.nodes, operator).await?;
             hoist_bootstrap::firewall::remove(host, &operator.runtime).await?;
+            hoist_bootstrap::close_machine(host, &operator.runtime).await?;
         }
         Ok::<(), HostFailureCause>(survey.providers.of_host(host)?.remove(host).await?)
     };

@@ -84,7 +84,8 @@ pub(super) async fn delete_pool_key(host: &Host, operator: &Operator) {
 }
 
 pub(super) fn warn_of_pool_key(operator: &Operator, message: String) {
-    operator
-        .events
-        .warn_with(message, "delete /etc/hoist/pool-key on the machine");
+    operator.events.warn_with(
+        message,
+        "delete /etc/hoist/pool-key on the machine; \"Remove Hoist from a machine\" in the manual has all steps",
+    );
 }

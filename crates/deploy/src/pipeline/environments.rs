@@ -8,7 +8,7 @@ use futures_util::future::try_join_all;
 use super::Run;
 use super::planner::HostUse;
 use crate::error::DeployError;
-use crate::pool::PoolSurvey;
+use crate::pool::{self, PoolSurvey};
 use crate::session::Session;
 use hoist_compose::Project;
 use hoist_engine::jobs::Definition;
@@ -38,17 +38,9 @@ impl Run<'_> {
             events.add_to_error(CHANGE_HOSTS.to_owned());
             return Err(survey.not_ready(project));
         };
-        let (services, revisions, records) = tokio::try_join!(
-            manager.services(&[]),
-            manager.configs(&[labels::REVISION]),
-            manager.data_records(None)
-        )?;
-        let users = (services.iter().filter_map(|own| own.labels.get(labels::PROJECT)))
-            .chain(revisions.iter().filter_map(|own| own.labels.get(labels::REVISION)))
-            .chain(records.iter().map(|own| &own.project));
-        let users = BTreeSet::from_iter(users);
+        let (services, users) = pool::users::of(manager).await?;
         check_not_production(project, &users)?;
-        if users.iter().all(|name| **name == project.name) {
+        if users.iter().all(|name| *name == project.name) {
             return Ok(None);
         }
         if matches!(self.description.hosts, HostUse::AsInFile(_)) && !survey.is_settled(true) {
@@ -62,7 +54,7 @@ impl Run<'_> {
 }
 
 /// The loader cannot tell where production runs if it is an environment too, or gets its pool from a variable.
-fn check_not_production(project: &Project, users: &BTreeSet<&String>) -> Result<(), DeployError> {
+fn check_not_production(project: &Project, users: &BTreeSet<String>) -> Result<(), DeployError> {
     let (base, pool) = (&project.environment.base, &project.pool.name);
     let is_guarded = project
         .environment
@@ -71,7 +63,7 @@ fn check_not_production(project: &Project, users: &BTreeSet<&String>) -> Result<
         .is_some_and(|own| !own.may_share_pool);
     match [base.clone(), format!("{base}-production")]
         .iter()
-        .find(|name| is_guarded && users.contains(name))
+        .find(|name| is_guarded && users.contains(*name))
     {
         None => Ok(()),
         Some(name) => Err(DeployError::Environment {

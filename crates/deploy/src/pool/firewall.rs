@@ -24,7 +24,7 @@ pub(crate) const FILTER: &str = "filter:";
 pub(crate) const CLUSTER: &str = "cluster:";
 /// The label of a host that should filter those, but cannot load rules.
 pub(crate) const OPEN: &str = "open";
-const OPEN_PORTS: &str = "2377/tcp, 7946/tcp, 7946/udp and 4789/udp are open to other machines";
+pub(crate) const OPEN_PORTS: &str = "2377/tcp, 7946/tcp, 7946/udp and 4789/udp are open to other machines";
 
 /// The desired rules of all hosts.
 pub(crate) struct DesiredRules<'a> {
@@ -75,16 +75,19 @@ impl<'a> DesiredRules<'a> {
 
     /// Returns the rules of a host and their label; `None` if it needs no rules.
     pub fn of(&self, provider: ProviderKind) -> Option<(Rules, String)> {
-        let may_have_metadata = provider == ProviderKind::Openstack || self.sources.is_some();
+        let file = &self.project.pool.firewall;
+        let may_have_metadata = provider == ProviderKind::Openstack || self.sources.is_some() || self.closes(provider);
         let rules = Rules {
             sources: self.sources.clone(),
             cluster: self.closes(provider).then(|| self.members.clone()),
-            blocks_metadata: may_have_metadata && !self.project.pool.firewall.metadata_access,
+            blocks_metadata: may_have_metadata && !file.metadata_access,
+            confines_containers: file.confines_containers,
         };
         let kind = match rules.sources {
             Some(_) => FILTER,
             None if rules.cluster.is_some() => CLUSTER,
             None if rules.blocks_metadata => "metadata:",
+            None if rules.confines_containers => "confined:",
             None => return None,
         };
         let label = format!("{kind}{}", rules.digest(&self.settings));

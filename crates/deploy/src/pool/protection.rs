@@ -8,9 +8,10 @@ use crate::operator::Operator;
 use crate::pool::address;
 use crate::pool::firewall::{self, DesiredRules};
 use hoist_base::difference::Reason;
-use hoist_bootstrap::{BootstrapError, SshSession, esp, first_boot};
+use hoist_bootstrap::{BootstrapError, ReadyHost, SshSession, esp, first_boot};
 use hoist_compose::Project;
 use hoist_engine::observation::ObservedNode;
+use hoist_hosts::groups::wants_encryption;
 use hoist_hosts::{Host, HostRequest, ProviderKind, Providers};
 use hoist_plan::resources::encryption::hosts_without_esp;
 
@@ -75,6 +76,20 @@ pub(crate) async fn check(
     });
     let checked = operator.unless_interrupted("the hosts", try_join_all(asked)).await?;
     checked.map(drop).map_err(DeployError::Cluster)
+}
+
+/// Fails if a joining host would leave the networks of public hosts unencrypted, although the file does not say so.
+pub(crate) fn check_newcomers(project: &Project, ready: &[ReadyHost], joining: &[&str]) -> Result<(), DeployError> {
+    let is_needed = wants_encryption(&project.hosts, &project.pool) && ready.iter().any(ReadyHost::is_public);
+    let mut newcomers = ready.iter().filter(|ready| joining.contains(&ready.host.name.as_str()));
+    match newcomers.find(|ready| is_needed && !ready.facts.esp) {
+        None => Ok(()),
+        Some(ready) => Err(DeployError::Cluster(BootstrapError::Unprotected {
+            host: ready.host.name.clone(),
+            reason: "its kernel has no ESP, so hosts with public addresses would talk unencrypted".into(),
+            hint: "load the kernel module `esp4`, or set `x-pool.encrypt: false` to accept unencrypted traffic".into(),
+        })),
+    }
 }
 
 pub(crate) async fn connect(host: &Host, operator: &Operator) -> Result<SshSession, BootstrapError> {

@@ -166,7 +166,14 @@ impl Session {
             .iter()
             .flat_map(|own| &own.decrypted)
             .chain(&project.encrypted.values);
+        let mut supplied = project.supplied.clone();
+        if let Some(last) = last
+            && !applied.services.keys().all(|service| taken.contains(service))
+        {
+            supplied.add(&last.supplied);
+        }
         let revision = Revision {
+            supplied,
             number: last.map_or(0, |last| last.number) + 1,
             at: jiff::Timestamp::now().strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
             user: operator.user.clone(),

@@ -360,6 +360,7 @@ mod tests {
             changed: vec!["web".to_owned()],
             promoted: [].into(),
             decrypted: [].into(),
+            supplied: Default::default(),
             applied: Applied {
                 project: "name: shop\n".to_owned(),
                 ..Applied::default()

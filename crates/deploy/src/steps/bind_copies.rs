@@ -155,8 +155,19 @@ impl MirrorUpdate<'_> {
             }
             left = manifest.update_origins(self.parent, self.name, self.source, self.checkout);
             let changes = manifest.changes(self.parent, self.name, self.source, self.checkout);
+            let withheld = changes
+                .keys()
+                .filter(|path| self.source.withholds(&self.parent.join(path)));
+            let withheld: Vec<PathBuf> = withheld.cloned().collect();
             if !changes.is_empty() {
                 self.apply(&mut manifest, changes).await?;
+            }
+            if let Some(first) = withheld.first() {
+                self.context.events.note(format!(
+                    "{} has lost its copy of {}, which may hold secrets; a line with `!` in `.hoistignore` keeps it",
+                    self.engine.name,
+                    self.with_others(first, withheld.len())
+                ));
             }
         }
         let path = self.on_host(self.name);

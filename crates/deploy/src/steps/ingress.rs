@@ -63,7 +63,7 @@ pub(crate) async fn settle_as_planned(context: &StepContext, planned: Option<&In
         let all = manager.services(&[]).await?;
         let controller = controller::prepare(&context, &claims, &all, &nodes, &BTreeSet::new()).await?;
         let found = ObservedIngress::among(all, Vec::new());
-        match ingress::system_on(&claims, &nodes) {
+        match ingress::system_on(&claims, &nodes, &found.system) {
             // Another run added a conflicting claim in the meantime. Each error names both
             // services.
             Err(mut clashes) => return Err(StepError::Ingress(clashes.swap_remove(0))),

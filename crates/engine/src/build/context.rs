@@ -17,7 +17,7 @@ use hoist_compose::model::Build;
 /// Name in the context for an inline Dockerfile or one from outside the context. `.dockerignore`
 /// lists it too, so that the engine removes the file before the first `COPY`.
 const FOREIGN_DOCKERFILE: &str = ".hoist.dockerfile";
-const IGNORE_FILE: &str = ".dockerignore";
+pub(super) const IGNORE_FILE: &str = ".dockerignore";
 /// The `docker` command sets the same owner. The build cache then does not depend on the user.
 const OWNER: (u64, u64) = (0, 0);
 

@@ -72,6 +72,23 @@ impl Ignore {
         excluded
     }
 
+    /// Returns whether a pattern with `!` matches this very path, and not only a folder above it.
+    pub fn asks_for(&self, path: &str) -> bool {
+        (self.patterns.iter()).any(|pattern| pattern.exception && pattern.matcher.is_match(path))
+    }
+
+    /// Returns a pattern that matches only this path.
+    pub fn literal(path: &str) -> String {
+        let mut pattern = String::new();
+        for character in path.chars() {
+            if "\\*?[]!#".contains(character) {
+                pattern.push('\\');
+            }
+            pattern.push(character);
+        }
+        pattern
+    }
+
     /// Returns whether an excluded folder may contain files that an exception includes again.
     pub fn may_include_again(&self, folder: &str) -> bool {
         let parts: Vec<&str> = folder.split('/').collect();
@@ -103,7 +120,7 @@ pub(super) fn matcher(pattern: &str) -> Result<GlobMatcher, globset::Error> {
 }
 
 /// Normalizes a pattern like Go's `filepath.Clean`, and removes slashes at the start.
-fn clean(pattern: &str) -> String {
+pub(super) fn clean(pattern: &str) -> String {
     let mut parts: Vec<&str> = Vec::new();
     for part in pattern.split('/') {
         match part {

@@ -155,6 +155,8 @@ pub const SERVED_ROUTES: &str = "dev.hoist.served-routes";
 /// counts and requests a [viewer](crate::viewers) may see.
 #[doc(hidden)]
 pub const ROUTE_OWNERS: &str = "dev.hoist.route-owners";
+/// On a router: `NAME/PROJECT` for each name that has or had a route, the latest first, separated by spaces.
+pub const NAME_OWNERS: &str = "dev.hoist.name-owners";
 /// On a config: a [viewer](crate::viewers::Viewer) in format 1, as JSON.
 #[doc(hidden)]
 pub const VIEWER: &str = "dev.hoist.viewer-1";

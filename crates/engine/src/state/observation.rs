@@ -83,6 +83,10 @@ pub struct Observation {
     pub outdated_builds: BTreeSet<ImageName>,
     /// The commit that runs, if that of the project is one of its ancestors.
     pub later_commit: Option<hoist_base::git::Commit>,
+    /// The Compose files of the last revision.
+    pub deployed_files: Vec<String>,
+    /// The attributes whose running values stand in no Compose file.
+    pub supplied: hoist_base::difference::supplied::SuppliedAttributes,
     /// The values of the last revision that come from encrypted files.
     pub decrypted: BTreeSet<String>,
     /// The images with `x-build` on a pool, by their name in the Compose file.

@@ -1,10 +1,16 @@
-//! Finds releases that would run what nobody has meant: an older commit, or a service without its password.
+//! Finds releases that would run what nobody has meant: an older commit, other files than before, or a service without
+//! its password.
 
-use super::{Acceptance, Hazard};
+use std::path::Path;
+
+use super::{Acceptance, Hazard, shown_file};
+use crate::Intent;
 use crate::plan_builder::PlanBuilder;
 use crate::running_service::RunningService;
+use crate::shell::word;
 use hoist_base::difference::confidential::is_confidential;
 use hoist_compose::model::Service;
+use hoist_engine::labels;
 
 /// Finds the change that would undo later commits, such as that of a repeated pipeline or of an outdated clone.
 pub(super) fn of_older_commit(builder: &PlanBuilder<'_>) -> Option<Hazard> {
@@ -48,4 +54,45 @@ pub(super) fn of_lost_variables(builder: &PlanBuilder<'_>, service: &Service) ->
         acceptance: None,
     })
     .collect()
+}
+
+/// Finds the change that would take from a running project what its override file has given it.
+pub(super) fn of_unread_override(builder: &PlanBuilder<'_>) -> Option<Hazard> {
+    let (project, intent) = (builder.project(), builder.intent());
+    let unread = project.unread_override.as_ref()?;
+    let mut deployed = builder.observed().deployed_files.iter();
+    let was_read = deployed.any(|file| Path::new(file).file_name() == unread.file_name());
+    let applies_file = intent.deploys_sources() || matches!(intent, Intent::Replace { .. });
+    let (file, unread) = (shown_file(project, project.files.first()?), shown_file(project, unread));
+    (was_read && applies_file && builder.steps().next().is_some()).then(|| Hazard {
+        path: "services".to_owned(),
+        harm: format!("the last revision came from `{unread}` too, which a pool does not read"),
+        remedy: format!("to keep its settings, add `COMPOSE_FILE={file}:{unread}` to `.env`"),
+        acceptance: Some(Acceptance::Option {
+            purpose: "to deploy without them from now on".to_owned(),
+            command: format!("hoist -f {} up --remove-orphans", word(&file)),
+        }),
+    })
+}
+
+/// Finds the `up` without `--env production` that would start a second deployment, with the `.env` of a developer.
+pub(super) fn of_forgotten_environment(builder: &PlanBuilder<'_>) -> Option<Hazard> {
+    let (project, observed, intent) = (builder.project(), builder.observed(), builder.intent());
+    let production = format!("{}-production", project.name);
+    let mut others = observed.other_services.iter();
+    let has_production = others.any(|service| service.labels.get(labels::PROJECT) == Some(&production));
+    let is_first = observed.services.is_empty() && observed.deployed_files.is_empty();
+    let is_unmeant = intent.has(|options| !options.is_second_project) && project.environment.name.is_none();
+    (has_production && project.is_sibling(&production) && is_first && is_unmeant).then(|| Hazard {
+        path: "name".to_owned(),
+        harm: format!(
+            "project `{}` would run next to its environment `production`, with the values of `.env`",
+            project.name
+        ),
+        remedy: "add `--env production` before the command".to_owned(),
+        acceptance: Some(Acceptance::Option {
+            purpose: "to deploy the project itself".to_owned(),
+            command: format!("hoist -p {} up", project.name),
+        }),
+    })
 }

@@ -1,5 +1,6 @@
 //! Reports the hazards that a pool runs already. They block no repair, so `status` and `doctor` name them.
 
+use super::exposure;
 use super::replicas::{exclusive_files, is_one_copy};
 use crate::data::{self, implicit};
 use crate::problem::{Problem, Severity};
@@ -9,7 +10,7 @@ use crate::shell::word;
 use hoist_compose::model::{Project, Service};
 use hoist_engine::Observation;
 
-/// Returns a warning for each loss or damage of data that a running service risks.
+/// Returns a warning for each loss, damage or leak of data that a running service risks.
 pub fn problems(project: &Project, observed: &Observation) -> Vec<Problem> {
     if !observed.target().is_cluster() {
         return Vec::new();
@@ -50,6 +51,10 @@ fn of_service(project: &Project, service: &Service, observed: &Observation) -> V
             data::listed(sources.iter().map(|source| &source.key))
         );
         warn(cause, &to_one_replica);
+    }
+    for (cause, port) in exposure::open_ports(project, service, observed) {
+        let instead = format!("`hoist forward {} {port}` still reaches it", word(name));
+        warn(format!("{cause}; remove it from `ports`: {instead}"), "hoist up");
     }
     for (source, _) in exclusive_files(project, service, observed) {
         if replicas > 1 && running.writes_to(&source) && is_one_copy(project, service, &source) {

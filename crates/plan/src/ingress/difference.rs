@@ -75,7 +75,7 @@ pub(crate) fn check(builder: &PlanBuilder<'_>, cluster: &Cluster) -> Result<(), 
                 .map(|error| explain(error, &claims, builder))
                 .collect::<Vec<_>>()
         };
-        system_on(&claims, &cluster.nodes).map_err(explained)?;
+        system_on(&claims, &cluster.nodes, &observed.ingress.system).map_err(explained)?;
         let published = published(&claims, &observed.ingress, builder);
         if published.is_empty() { Ok(()) } else { Err(published) }
     });
@@ -115,7 +115,7 @@ pub(crate) fn settle(builder: &mut PlanBuilder<'_>, cluster: &Cluster) {
     }
     let claims = after(builder);
     // `check` has already reported conflicts.
-    let Ok(mut wanted) = system_on(&claims, &cluster.nodes) else {
+    let Ok(mut wanted) = system_on(&claims, &cluster.nodes, &ingress.system) else {
         return;
     };
     if taken_ports(ingress, builder).contains_key(&redirects::PORT) {
@@ -238,7 +238,7 @@ fn of_running(
     let cluster = observed.cluster.as_ref()?;
     let (mut rest, _) = valid_claims(&observed.ingress.services, &observed.ingress.secrets);
     rest.retain(|claim| !gone.contains(claim.name.as_str()));
-    let mut wanted = system_on(&rest, &cluster.nodes).ok()?;
+    let mut wanted = system_on(&rest, &cluster.nodes, &observed.ingress.system).ok()?;
     if drops_redirects {
         wanted.iter_mut().for_each(System::drop_redirects);
     }

@@ -18,7 +18,7 @@ pub(crate) fn is_their_change(project: &str, claims: &[Claim], observed: &Observ
     {
         return false;
     }
-    let Ok(Some(wanted)) = system_on(claims, nodes) else {
+    let Ok(Some(wanted)) = system_on(claims, nodes, &ingress.system) else {
         return false;
     };
     let digest = digest_of_project(claims, project, nodes.len());

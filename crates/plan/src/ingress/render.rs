@@ -11,6 +11,7 @@ use minijinja::value::Value;
 use minijinja::{AutoEscape, Environment, ErrorKind, UndefinedBehavior, context, syntax::SyntaxConfig};
 
 use super::claims::{Claim, ClaimedRoute, RouteProtocol};
+use super::former_names::FormerNames;
 use super::{NAME, automatic, redirects};
 use hoist_engine::traffic;
 
@@ -74,7 +75,7 @@ fn statistics(listens: &[u16]) -> u16 {
 
 /// Renders the configuration of the routers. `claims`: valid and without conflicts. `nodes`: number
 /// of hosts in the cluster, and so of the replicas of a global service.
-pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
+pub(super) fn router(claims: &[Claim], nodes: u64, former: &FormerNames) -> String {
     let routes: Vec<(&Claim, usize, &ClaimedRoute)> = claims
         .iter()
         .flat_map(|claim| {
@@ -109,6 +110,12 @@ pub(super) fn router(claims: &[Claim], nodes: u64) -> String {
                     .clone()
                     .flat_map(|(claim, index, route)| rules(claim, *index, route, *port)),
             );
+            let for_any_name = served.clone().filter(|(_, _, route)| route.hosts.is_empty());
+            for (name, project) in &former.0 {
+                if for_any_name.clone().any(|(claim, ..)| claim.project != *project) {
+                    rules.push(RoutingRule::refusing(name));
+                }
+            }
             rules.sort();
             // A CA follows the redirect of a proxy that forces HTTPS.
             let is_asked = redirects || *port == 443;
@@ -285,7 +292,8 @@ pub(super) fn health_host(route: &ClaimedRoute) -> &str {
 /// rule first.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct RoutingRule<'a> {
-    /// A route of the port itself wins over every redirect.
+    names: Names,
+    /// A route of the port itself wins over a redirect.
     redirects: bool,
     /// 0 for a host name, 1 for a pattern, 2 for any host.
     width: u8,
@@ -298,9 +306,18 @@ struct RoutingRule<'a> {
     backend: String,
 }
 
+/// The host names that a rule is for, in the order of evaluation.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Names {
+    Claimed,
+    Former,
+    Any,
+}
+
 fn rules<'a>(claim: &Claim, index: usize, route: &'a ClaimedRoute, port: u16) -> Vec<RoutingRule<'a>> {
     let path = route.path.as_deref().unwrap_or_default();
     let rule = |width: u8, host: &'a str| RoutingRule {
+        names: if host.is_empty() { Names::Any } else { Names::Claimed },
         redirects: route.listen != port,
         is_unusual: route.listen != 443,
         width,
@@ -319,7 +336,21 @@ fn rules<'a>(claim: &Claim, index: usize, route: &'a ClaimedRoute, port: u16) ->
     }
 }
 
-impl RoutingRule<'_> {
+impl<'a> RoutingRule<'a> {
+    /// Returns the rule that answers for a former name with status 404.
+    fn refusing(host: &'a str) -> Self {
+        RoutingRule {
+            names: Names::Former,
+            redirects: false,
+            width: 0,
+            shortness: std::cmp::Reverse(0),
+            host,
+            path: "",
+            is_unusual: false,
+            backend: "not_found".to_owned(),
+        }
+    }
+
     fn value(&self) -> Value {
         let domain: Option<Vec<String>> = self
             .host

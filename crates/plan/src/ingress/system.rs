@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::claims::Claim;
 use super::clash::clashes;
 use super::error::IngressError;
+use super::former_names::FormerNames;
 use super::networks::network_of;
 use super::old_routers::{self, LEAST_DRAIN};
 use super::render::{self, ListenerKind, READY};
@@ -126,21 +127,34 @@ impl System {
 ///
 /// All conflicts between the claims.
 pub fn system(claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<IngressError>> {
-    behind(None, claims, nodes)
+    behind(None, claims, nodes, &FormerNames::default())
 }
 
-/// Does the same as [`system`], with the load balancer that these nodes have.
-#[doc(hidden)]
-pub fn system_on(claims: &[Claim], nodes: &[ObservedNode]) -> Result<Option<System>, Vec<IngressError>> {
-    behind(address::balancer(nodes), claims, nodes.len())
+/// Does the same as [`system`], with the load balancer that these nodes have, after the `running` system services.
+pub fn system_on(
+    claims: &[Claim],
+    nodes: &[ObservedNode],
+    running: &[ObservedService],
+) -> Result<Option<System>, Vec<IngressError>> {
+    behind(
+        address::balancer(nodes),
+        claims,
+        nodes.len(),
+        &FormerNames::of(running, claims),
+    )
 }
 
-fn behind(balancer: Option<Cidr>, claims: &[Claim], nodes: usize) -> Result<Option<System>, Vec<IngressError>> {
+fn behind(
+    balancer: Option<Cidr>,
+    claims: &[Claim],
+    nodes: usize,
+    former: &FormerNames,
+) -> Result<Option<System>, Vec<IngressError>> {
     let clashes = clashes(claims);
     if !clashes.is_empty() {
         return Err(clashes);
     }
-    Ok(definitions(claims, nodes, balancer).map(|mut system| {
+    Ok(definitions(claims, nodes, balancer, former).map(|mut system| {
         // Both are set after the digest, so that scaling replaces no router.
         system.routers = system.routers.with_variable("IDLE", &render::idle(claims));
         let projects = BTreeSet::from_iter(claims.iter().map(|claim| &claim.project));
@@ -153,6 +167,7 @@ fn behind(balancer: Option<Cidr>, claims: &[Claim], nodes: usize) -> Result<Opti
         container.labels.get_or_insert_default().extend([
             (labels::SERVED_ROUTES.to_owned(), digests.join(",")),
             (labels::ROUTE_OWNERS.to_owned(), owners(claims)),
+            (labels::NAME_OWNERS.to_owned(), former.label(claims)),
             (labels::TRAFFIC.to_owned(), "true".to_owned()),
         ]);
         system
@@ -179,7 +194,7 @@ pub(super) fn digest_of_project(claims: &[Claim], project: &str, nodes: usize) -
     let own = Vec::from_iter(claims.iter().filter(|claim| claim.project == project).cloned());
     Some(format!(
         "{:.16}",
-        definitions(&own, nodes, None)?
+        definitions(&own, nodes, None, &FormerNames::default())?
             .routers
             .spec
             .labels?
@@ -187,7 +202,7 @@ pub(super) fn digest_of_project(claims: &[Claim], project: &str, nodes: usize) -
     ))
 }
 
-fn definitions(claims: &[Claim], nodes: usize, balancer: Option<Cidr>) -> Option<System> {
+fn definitions(claims: &[Claim], nodes: usize, balancer: Option<Cidr>, former: &FormerNames) -> Option<System> {
     let routes = || claims.iter().flat_map(|claim| &claim.routes);
     let mut ports: BTreeSet<u16> = routes().flat_map(|route| route.required_ports()).collect();
     let only_redirects = redirects::are_possible(claims) && ports.insert(redirects::PORT);
@@ -203,7 +218,7 @@ fn definitions(claims: &[Claim], nodes: usize, balancer: Option<Cidr>) -> Option
             .keys()
             .map(|name| (acme::file_of(name), acme::secret_of(name, None))),
     );
-    let config = config(NAME, render::router(claims, nodes as u64));
+    let config = config(NAME, render::router(claims, nodes as u64, former));
     let of_projects = claims.iter().map(|claim| network_of(&claim.project));
     let networks: BTreeSet<String> = of_projects.chain([NAME.to_owned()]).collect();
     let routers = SystemService {

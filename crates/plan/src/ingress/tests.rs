@@ -76,7 +76,7 @@ fn everything() -> Vec<Claim> {
 
 /// Returns the section of the routers' configuration from the line `start` to the next empty line.
 fn section(claims: &[Claim], start: &str) -> String {
-    part(&render::router(claims, 3), start)
+    part(&render::router(claims, 3, &Default::default()), start)
 }
 
 /// Returns the routing rules of a port.
@@ -119,6 +119,7 @@ fn route_without_conditions_receives_all_requests() {
         http-request set-var(txn.client) var(sess.peer)
         http-request set-var(txn.scheme) str(http)
         http-request set-var(txn.port) int(80)
+        http-request del-header X-Forwarded-Prefix
         http-request set-header X-Forwarded-For %[var(txn.client)]
         http-request set-header X-Real-IP %[var(txn.client)]
         http-request set-header X-Forwarded-Proto %[var(txn.scheme)]
@@ -140,6 +141,9 @@ fn route_without_conditions_receives_all_requests() {
         http-request del-header X_Forwarded_Host
         http-request del-header X-Forwarded_Host
         http-request del-header X_Forwarded-Host
+        http-request del-header X_Forwarded_Prefix
+        http-request del-header X-Forwarded_Prefix
+        http-request del-header X_Forwarded-Prefix
         http-request del-header X_Real_IP
         http-request del-header X-Real_IP
         http-request del-header X_Real-IP
@@ -246,6 +250,7 @@ fn tls_port_loads_the_certificates_of_all_routes() {
         http-request set-var(txn.client) var(sess.peer)
         http-request set-var(txn.scheme) str(https)
         http-request set-var(txn.port) int(443)
+        http-request del-header X-Forwarded-Prefix
         http-request set-header X-Forwarded-For %[var(txn.client)]
         http-request set-header X-Real-IP %[var(txn.client)]
         http-request set-header X-Forwarded-Proto %[var(txn.scheme)]
@@ -267,6 +272,9 @@ fn tls_port_loads_the_certificates_of_all_routes() {
         http-request del-header X_Forwarded_Host
         http-request del-header X-Forwarded_Host
         http-request del-header X_Forwarded-Host
+        http-request del-header X_Forwarded_Prefix
+        http-request del-header X-Forwarded_Prefix
+        http-request del-header X_Forwarded-Prefix
         http-request del-header X_Real_IP
         http-request del-header X-Real_IP
         http-request del-header X_Real-IP
@@ -425,7 +433,7 @@ fn scaling_within_bounds_keeps_the_configuration() {
     let of = |replicas| {
         let mut claim = claim("shop", "web", vec![route(80, 80)]);
         claim.replicas = replicas;
-        render::router(&[claim], 3)
+        render::router(&[claim], 3, &Default::default())
     };
     assert_eq!(of(Some(0)), of(Some(64)));
     assert_eq!(of(Some(1)), of(None));
@@ -469,7 +477,7 @@ fn upgrade_routes_requests_to_both_services() {
     };
     let mut claims = [old, new];
     assert!(system(&claims, 3).is_ok());
-    let text = render::router(&claims, 3);
+    let text = render::router(&claims, 3, &Default::default());
     assert!(!text.contains("shop_blue.0"), "{text}");
     insta::assert_snapshot!(section(&claims, "backend shop_green.0"), @r#"
     backend shop_green.0
@@ -486,11 +494,11 @@ fn upgrade_routes_requests_to_both_services() {
     // The routers do not change during the whole upgrade.
     for (old, new) in [(2, 0), (2, 2), (0, 2)] {
         (claims[0].replicas, claims[1].replicas) = (Some(old), Some(new));
-        assert_eq!(render::router(&claims, 3), text);
+        assert_eq!(render::router(&claims, 3, &Default::default()), text);
     }
     // After an upgrade in the opposite direction, each service has replaced the other once.
     claims[0].replaces = Some("green".to_owned());
-    let back = render::router(&claims, 3);
+    let back = render::router(&claims, 3, &Default::default());
     assert_eq!(back.matches("\nbackend shop_").count(), 1, "{back}");
     assert_eq!(back.matches("    server-template").count(), 2, "{back}");
 }
@@ -567,9 +575,51 @@ fn values_are_escaped_even_without_validation() {
         health: Some(hostile.to_owned()),
         ..at(hostile, None, route(80, 80))
     };
-    let text = render::router(&[claim(hostile, hostile, vec![route])], 3);
+    let text = render::router(&[claim(hostile, hostile, vec![route])], 3, &Default::default());
     assert!(
         text.contains(r"a\x20\x7d\x20\x23\x24x") && !text.contains("$x"),
         "{text}"
     );
+}
+
+#[test]
+fn route_without_host_comes_after_redirects() {
+    let mut secure = at("shop.example.org", None, route(80, 443));
+    secure.options.automatic_tls = true;
+    let claims = [claim("a", "any", vec![route(80, 80)]), claim("b", "shop", vec![secure])];
+    insta::assert_snapshot!(rules(&claims, 80), @r"
+    use_backend b_shop.0 if { var(txn.host) -m str shop.example.org }
+    use_backend a_any.0
+    default_backend not_found
+    ");
+}
+
+#[test]
+fn route_without_host_gets_no_former_name_of_another_project() {
+    let named = |project: &str| {
+        claim(
+            project,
+            "named",
+            vec![at(&format!("{project}.test"), None, route(80, 80))],
+        )
+    };
+    let any = claim("a", "any", vec![route(80, 80)]);
+    let mut running = Vec::new();
+    let mut refused_after = |claims: &[Claim]| {
+        let system = super::system_on(claims, &[], &running).unwrap().unwrap();
+        running = vec![hoist_engine::observation::ObservedService {
+            name: super::NAME.to_owned(),
+            spec: system.routers.spec,
+            ..Default::default()
+        }];
+        let lines = system.configs[0].content.lines();
+        let refusing = lines.filter_map(|line| line.split_once("use_backend not_found if { var(txn.host) -m str "));
+        refusing.map(|(_, name)| name).collect::<String>()
+    };
+    assert_eq!(refused_after(&[named("a"), named("b")]), "");
+    assert_eq!(refused_after(&[named("a")]), "");
+    for _ in 0..2 {
+        assert_eq!(refused_after(std::slice::from_ref(&any)), "b.test }");
+    }
+    assert_eq!(refused_after(&[any, named("b")]), "");
 }

@@ -36,6 +36,7 @@ pub use unverified::{are_same, before_failure, changed_since, commit_of, unrecor
 use crate::digest;
 use crate::resources::{images, objects, own_names};
 use crate::swarm::service_changes;
+use hoist_base::difference::supplied::SuppliedAttributes;
 use hoist_compose::jobs::{BACKUP, as_services, as_written};
 use hoist_compose::model::{Project, Service};
 use hoist_compose::{plain_yaml, print};
@@ -68,8 +69,15 @@ pub struct Revision {
     /// The values in the project that come from encrypted files. No command shows them.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub decrypted: BTreeSet<String>,
+    /// The attributes whose values stood in no Compose file. Revisions before storage format 13 do not say.
+    #[serde(default = "SuppliedAttributes::unknown", skip_serializing_if = "is_unknown")]
+    pub supplied: SuppliedAttributes,
     #[serde(flatten)]
     pub applied: Applied,
+}
+
+fn is_unknown(supplied: &SuppliedAttributes) -> bool {
+    *supplied == SuppliedAttributes::unknown()
 }
 
 impl Revision {

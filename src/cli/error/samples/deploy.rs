@@ -261,7 +261,8 @@ pub fn deployments() -> Vec<Sample> {
         NoRecovery(NoRecovery::Locked { host: "lab-1".into() }),
         PoolInUse {
             pool: "dev".into(),
-            projects: lines(["blog", "shop"])
+            projects: lines(["blog", "shop-staging"]),
+            removals: lines(["hoist --env staging down"])
         },
         ServicesLeft {
             project: "shop".into(),

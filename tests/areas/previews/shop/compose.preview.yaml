@@ -1,4 +1,4 @@
-x-preview: {expires: "${EXPIRES:-3d}", limit: "${LIMIT:-10}", data: staging}
+x-preview: {expires: "${EXPIRES:-3d}", limit: "${LIMIT:-10}", data: staging, share_backups: true}
 x-hosts: {lab: {count: 2}}
 x-pool: {name: "${POOL}"}
 services:

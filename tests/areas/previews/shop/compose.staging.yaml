@@ -9,3 +9,7 @@ services:
 secrets:
   ca: {file: ca.key}
   dns: {file: dns.key}
+  mail: {}
+  password: {}
+  id: {}
+  known_hosts: {}

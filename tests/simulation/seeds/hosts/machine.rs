@@ -68,6 +68,8 @@ pub struct Machine {
     pub harmful_stop: Option<String>,
     /// The number of reboots and deaths so far.
     pub boot: u64,
+    /// A timer will run [`Machine::close`].
+    pub closes_later: bool,
 }
 
 impl Machine {
@@ -84,6 +86,21 @@ impl Machine {
     pub fn release(&mut self) {
         self.files.remove(POOL_KEY);
         self.files.remove(OPERATORS);
+    }
+
+    /// Closes the Docker API, and deletes the certificates.
+    pub fn close(&mut self, state: &mut State) {
+        self.files.retain(|path, _| {
+            ![TCP_SOCKET, CA, CERTIFICATE, KEY].contains(&path.as_str()) && !path.ends_with("/hoist.conf")
+        });
+        if let Some(file) = self.files.get_mut(DAEMON_JSON) {
+            let mut settings: serde_json::Map<String, Value> = serde_json::from_str(&file.text).unwrap();
+            settings.retain(|key, _| !key.starts_with("tls"));
+            file.text = format!("{:#}\n", Value::from(settings));
+        }
+        self.enabled_units.remove("docker-tcp.socket");
+        (self.loaded, self.closes_later) = (self.files.clone(), false);
+        self.update_boot(state);
     }
 
     /// Returns whether the engine has read the files as they are now.

@@ -226,12 +226,22 @@ fn kill_at_change_of_node(pool: &VirtualPool, host: &'static str) {
     });
 }
 
-/// Deletes the pool key or the rules on the removed machine if a warning asks the operator to do so.
+/// Deletes the pool key or the rules on the removed machine if a warning asks the operator to do so. Runs the timers.
 fn follow_hints(machines: &Machines, warnings: &[String]) {
+    for host in 0..HOSTS.len() {
+        machines.with(host, |machine, state| {
+            if machine.closes_later && machine.read(POOL_KEY).is_none() && state.cluster_of(machine.name).is_none() {
+                machine.close(state);
+            }
+        });
+    }
     for warning in warnings {
         let host = || HOSTS.iter().position(|host| warning.contains(host)).unwrap();
         if warning.contains(&format!("delete {POOL_KEY}")) {
-            machines.with(host(), |machine, _| machine.release());
+            machines.with(host(), |machine, state| {
+                machine.release();
+                machine.close(state);
+            });
         } else if warning.contains("nft delete table") {
             machines.with(host(), |machine, _| machine.files.remove(RULES));
         }

@@ -14,6 +14,9 @@ pub enum Kind {
     WriteTrust,
     CreateKey,
     Release,
+    ReadSettings,
+    CloseLater,
+    Close,
     WriteFiles,
     Install,
     Activate,
@@ -34,7 +37,14 @@ pub enum Kind {
 }
 
 /// The name of each script in traces and planned faults, and its text.
-const KNOWN: [(Kind, &str, &str); 24] = [
+const KNOWN: [(Kind, &str, &str); 27] = [
+    (Kind::CloseLater, "close-later", provision!("close-machine-later.sh")),
+    (Kind::Close, "close", provision!("close-machine.sh")),
+    (
+        Kind::ReadSettings,
+        "read-settings",
+        "[ ! -e /etc/docker/daemon.json ] || cat /etc/docker/daemon.json",
+    ),
     (Kind::FirstBoot, "first-boot", provision!("first-boot.sh")),
     (Kind::Facts, "facts", provision!("facts.sh")),
     (Kind::ReadTrust, "read-trust", provision!("pki/read-trust.sh")),

@@ -69,6 +69,14 @@ impl Shell {
             Kind::Status => return self.status(script).await,
             Kind::WriteTrust => self.write_trust(script).await?,
             Kind::Release => self.with(|machine, _| machine.release()),
+            Kind::ReadSettings => {
+                return Ok(self.with(|machine, _| machine.read(DAEMON_JSON).unwrap_or_default().to_owned()));
+            }
+            Kind::CloseLater => self.with(|machine, _| machine.closes_later = true),
+            Kind::Close => {
+                assert!(!script.variable("settings").contains("tls"));
+                self.with(|machine, state| machine.close(state));
+            }
             Kind::WriteFiles => self.write_files(script).await?,
             Kind::Install if script.contains("echo \"source=") => {
                 self.pause(500..=3000).await?;

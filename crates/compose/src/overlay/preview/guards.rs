@@ -43,15 +43,6 @@ impl Derivation<'_> {
                 "remove this setting",
             );
         }
-        for (key, node) in self.inherited(tree, "secrets") {
-            let hint =
-                format!("define `{key}` under `secrets` in the file of the previews; `{key}: {{}}` takes this one");
-            refuse(
-                format!("a preview gets only the secrets that its file names, and not `{key}`"),
-                node,
-                &hint,
-            );
-        }
         for (key, node) in self
             .inherited(tree, "networks")
             .filter(|(_, own)| flag(own, "external"))

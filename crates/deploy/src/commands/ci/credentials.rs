@@ -77,9 +77,13 @@ impl Credentials {
     }
 
     /// Returns whether it only reads.
-    #[doc(hidden)]
     pub fn is_of_viewer(&self) -> bool {
         self.files.contains_key(viewing::ACCESS)
+    }
+
+    /// Returns what a viewer knows of its pool.
+    pub fn viewer_access(&self) -> Option<Access> {
+        serde_json::from_str(self.files.get(viewing::ACCESS)?).ok()
     }
 
     /// Returns the value of the secret: one word.

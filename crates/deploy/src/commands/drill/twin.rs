@@ -39,6 +39,8 @@ pub struct TwinOptions {
     pub most_hosts: u32,
     /// The image of all hosts. `None`: that of a `local` group, otherwise the default one.
     pub host_image: Option<String>,
+    /// Whether its services, which have their real secrets, can reach other systems.
+    pub outside_access: bool,
 }
 
 /// Returns the name of a project's twin. It differs between operators, who may share an engine.
@@ -74,9 +76,14 @@ pub fn of(real: &Project, options: &TwinOptions) -> Result<Twin, Vec<Diagnostic>
         configs: real.configs.clone(),
         secrets: real.secrets.clone(),
         places: real.places.clone(),
+        private_files: real.private_files.clone(),
         ..hoist_compose::load(&request)?.project
     };
     let mut twin = Twin { project, changes };
+    if !options.outside_access {
+        twin.project.pool.firewall.confines_containers = true;
+        (twin.changes).push("its services reach nothing outside it; `--outside-access` allows that".to_owned());
+    }
     twin.leave_out_services();
     twin.replace_volumes();
     twin.replace_external_objects();
@@ -174,9 +181,11 @@ pub(super) fn up_options() -> hoist_plan::UpOptions {
 }
 
 impl Twin {
-    /// Removes services that need the cloud or containers of the real pool.
+    /// Removes services that need the cloud or containers of the real pool, or that no firewall can confine.
     fn leave_out_services(&mut self) {
-        let services = &mut self.project.services;
+        let is_confined = self.project.pool.firewall.confines_containers;
+        let (services, networks) = (&mut self.project.services, &self.project.networks);
+        let is_of_host = |key: &String| networks.get(key).is_some_and(|network| network.name == "host");
         loop {
             let why = |service: &Service| {
                 let shared = [&service.network_mode, &service.pid, &service.ipc];
@@ -187,6 +196,10 @@ impl Twin {
                     Some("jobs and backups must not run twice".to_owned())
                 } else if service.glance_image().is_some() {
                     Some("its image is in the cloud".to_owned())
+                } else if is_confined
+                    && (service.network_mode.as_deref() == Some("host") || service.networks.keys().any(is_of_host))
+                {
+                    Some("the network of its host leads outside".to_owned())
                 } else if joins || borrows {
                     Some("it uses a container outside of the project".to_owned())
                 } else {

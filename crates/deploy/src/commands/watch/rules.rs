@@ -49,7 +49,7 @@ pub(super) fn mounted(
         .filter_map(|mount| project_files::copied(project, mount));
     let open = |source: &Path| {
         let ignored = vec![
-            (source.to_owned(), bind_sources::ignored(&project.directory)?),
+            (source.to_owned(), bind_sources::ignored(project)?),
             (PathBuf::new(), patterns(NEVER_SYNCED)?),
         ];
         Tree::open(&below(&project.directory, source), ignored, None, events.clone())

@@ -7,7 +7,7 @@ use futures_util::future::{join_all, try_join_all};
 
 use crate::error::DeployError;
 use crate::operator::Operator;
-use crate::pool::firewall::{CLUSTER, DesiredRules, has_kind};
+use crate::pool::firewall::{CLUSTER, DesiredRules, OPEN_PORTS, has_kind};
 use crate::pool::settings::settings;
 use hoist_bootstrap::firewall::{self, Loaded, Rules};
 use hoist_bootstrap::{BootstrapError, ReadyHost};
@@ -95,33 +95,40 @@ impl Joining<'_> {
     ///
     /// # Errors
     ///
-    /// A host does not answer.
+    /// A host does not answer, or one with a public address cannot load the rules.
     pub async fn close(&self, joining: &[&str]) -> Result<(), DeployError> {
         let (desired, runtime) = (self.desired(), &self.operator.runtime);
         let mut members = desired.members.clone();
         members.extend(self.ready_addresses());
         let rules = Rules {
             cluster: Some(members),
+            blocks_metadata: !self.project.pool.firewall.metadata_access,
             ..Rules::default()
         };
-        let hosts = self.ready.iter().map(|ready| &ready.host);
-        let closed = hosts
-            .filter(|host| host.provider == ProviderKind::Ssh)
-            .map(async |host| {
-                let node = ObservedNode::of_host(self.nodes, &host.name);
-                if self.project.pool.firewall.enabled == Some(false) {
-                    if !node.is_some_and(|node| node.labels.contains_key(FIREWALL)) {
-                        firewall::remove(host, runtime).await?;
-                    }
-                } else if joining.contains(&host.name.as_str())
+        let machines = self
+            .ready
+            .iter()
+            .filter(|ready| ready.host.provider == ProviderKind::Ssh);
+        let closed = machines.map(async |ready| {
+            let host = &ready.host;
+            let node = ObservedNode::of_host(self.nodes, &host.name);
+            if self.project.pool.firewall.enabled == Some(false) {
+                if !node.is_some_and(|node| node.labels.contains_key(FIREWALL)) {
+                    firewall::remove(host, runtime).await?;
+                }
+            } else if joining.contains(&host.name.as_str())
                 && let Loaded::Impossible(reason) = firewall::load(host, &rules, &desired.settings, runtime).await?
-                // Otherwise the update after the join tries again, and warns.
-                && desired.sources.is_some()
-                {
+            {
+                if desired.sources.is_some() {
                     return Err(firewall::cannot_load(host, &reason));
                 }
-                Ok(())
-            });
+                // For a private host, the update after the join tries again, and warns.
+                if ready.is_public() {
+                    return Err(open_to_the_internet(host, &reason));
+                }
+            }
+            Ok(())
+        });
         let closing = self
             .operator
             .events
@@ -137,6 +144,19 @@ impl Joining<'_> {
     fn ready_addresses(&self) -> Vec<IpAddr> {
         let all = self.ready.iter().map(|ready| ready.private_address.parse());
         all.filter_map(Result::ok).collect()
+    }
+}
+
+fn open_to_the_internet(host: &Host, reason: &str) -> BootstrapError {
+    BootstrapError::Unprotected {
+        host: host.name.clone(),
+        reason: format!(
+            "it has a public address and cannot load firewall rules ({reason}), so it does not join while {OPEN_PORTS}"
+        ),
+        hint: format!(
+            "{}; if another firewall closes these ports, set `x-pool.firewall: false`",
+            firewall::REQUIREMENTS
+        ),
     }
 }
 

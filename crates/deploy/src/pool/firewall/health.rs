@@ -51,10 +51,13 @@ pub(crate) async fn recent_problems(
         let note = with_rules(project, survey)
             .next()
             .map(|_| Problem::new(Severity::Note, "pool", cause, "hoist hosts ls"));
-        return judge(project, operator, survey, &Answers::new())
-            .into_iter()
-            .chain(note)
-            .collect();
+        // Without the Compose file, nothing says which rules the hosts should have.
+        let mut problems = Vec::new();
+        if !project.services.is_empty() {
+            problems = judge(project, operator, survey, &Answers::new());
+        }
+        problems.extend(note);
+        return problems;
     }
     let file = recent(project, operator);
     let answers = match json_file::read::<(i64, Answers)>(&file) {
@@ -173,7 +176,9 @@ fn judge(project: &Project, operator: &Operator, survey: &PoolSurvey, answers: &
         } else if desired.begins_to_close(host.provider, node) {
             problems.push(warning(format!("it has no firewall rules yet, so {OPEN_PORTS}")));
         } else if desired.closes(host.provider) && !filters(node) && desired.differs(host.provider, node) {
-            problems.push(warning("its firewall rules do not name the present members".to_owned()));
+            problems.push(warning(
+                "its firewall rules differ from the present members or the file".to_owned(),
+            ));
         }
         problems.extend(state.and_then(|state| unencrypted(host, state)));
         if let Some(Err(reason)) = answer {

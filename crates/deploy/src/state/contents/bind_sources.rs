@@ -67,6 +67,8 @@ pub struct BindSource {
     /// By their path in the `base_folder`. Empty if the source is missing or ignored.
     pub entries: BTreeMap<PathBuf, FileEntry>,
     pub ignore: Ignore,
+    /// The files with secrets. Hosts lose their copies of those that `ignore` excludes.
+    pub private: Ignore,
     /// Whether a container can write to it.
     pub writable: bool,
     /// Keyed digest of `description`.
@@ -74,6 +76,12 @@ pub struct BindSource {
 }
 
 impl BindSource {
+    /// Returns whether a file has secrets and stays out of the mount. `path` is relative to the project folder.
+    pub(crate) fn withholds(&self, path: &Path) -> bool {
+        let path = path.to_string_lossy();
+        self.private.excludes(&path) && self.ignore.excludes(&path)
+    }
+
     /// Returns a text that changes with the content; `None` if there is none.
     pub(super) fn description(&self) -> Option<String> {
         let versions: Vec<_> = self
@@ -89,7 +97,7 @@ pub(super) fn of(project: &Project, read: bool) -> Result<BTreeMap<PathBuf, Bind
     let mut all = BTreeMap::new();
     for (name, writable) in project_files::sources(project) {
         let found = if read {
-            source(&project.directory, &name)
+            source(project, &name)
         } else {
             Ok(BindSource::default())
         };
@@ -115,8 +123,23 @@ pub(crate) fn read_patterns(path: &Path, defaults: &str) -> io::Result<Ignore> {
 }
 
 /// Returns the patterns of the files that the hosts do not get.
-pub(crate) fn ignored(folder: &Path) -> io::Result<Ignore> {
-    read_patterns(&folder.join(".hoistignore"), "**/.git")
+pub(crate) fn ignored(project: &Project) -> io::Result<Ignore> {
+    let defaults = format!("**/.git\n{}", private_patterns(project));
+    read_patterns(&project.directory.join(".hoistignore"), &defaults)
+}
+
+/// Returns a line for each file with secrets. A mount that names such a file asks for it.
+fn private_patterns(project: &Project) -> String {
+    let line = |path: &Path| Ignore::literal(&path.to_string_lossy());
+    let private = (project.private_files.iter()).map(|file| hoist_compose::relative_path(&project.directory, file));
+    let mut lines: Vec<String> = private.map(|file| line(&file)).collect();
+    lines.push("**/.env".to_owned());
+    for source in project_files::sources(project).into_keys() {
+        if source.ends_with(".env") || lines.contains(&line(&source)) {
+            lines.push(format!("!{}", line(&source)));
+        }
+    }
+    lines.join("\n")
 }
 
 fn unreadable(path: &Path, reason: impl std::fmt::Display) -> io::Error {
@@ -129,8 +152,8 @@ pub(crate) fn base_folder<'a>(project_folder: &'a Path, parent: &Path) -> &'a Pa
     folders.nth(parent.components().count()).unwrap_or(Path::new("/"))
 }
 
-fn source(project_folder: &Path, source: &Path) -> io::Result<BindSource> {
-    let ignore = ignored(project_folder)?;
+fn source(project: &Project, source: &Path) -> io::Result<BindSource> {
+    let (project_folder, ignore) = (&project.directory, ignored(project)?);
     let (parent, name) = project_files::split(source);
     let (folder, name) = (base_folder(project_folder, &parent), name.as_path());
     let path = match below(folder, name).canonicalize() {
@@ -162,6 +185,7 @@ fn source(project_folder: &Path, source: &Path) -> io::Result<BindSource> {
         path,
         entries,
         ignore,
+        private: Ignore::parse(&private_patterns(project)).map_err(io::Error::other)?,
         ..BindSource::default()
     })
 }

@@ -47,6 +47,8 @@ pub fn load(project: &Project, revision: &Revision) -> Result<Project, DeployErr
     former.environment.known.clone_from(&project.environment.known);
     former.files = project.files.clone();
     former.commit.clone_from(&revision.commit);
+    former.supplied.clone_from(&revision.supplied);
+    former.private_files.clone_from(&project.private_files);
     former.hosts.clone_from(&project.hosts);
     former.hosts_part.clone_from(&project.hosts_part);
     former.pool = project.pool.clone();

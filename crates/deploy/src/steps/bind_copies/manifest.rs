@@ -121,8 +121,9 @@ impl Manifest {
     fn paths_of(&self, parent: &Path, name: &Path, source: &BindSource) -> BTreeSet<PathBuf> {
         let known = self.entries.keys().chain(self.pending.keys());
         let known = known.filter(|path| path.starts_with(name) && !source.entries.contains_key(*path));
+        let is_managed = |path: PathBuf| !source.ignore.excludes(&path.to_string_lossy()) || source.withholds(&path);
         known
-            .filter(|path| !source.ignore.excludes(&parent.join(path).to_string_lossy()))
+            .filter(|path| is_managed(parent.join(path)))
             .chain(source.entries.keys())
             .filter(|path| !path.ancestors().any(|above| self.linked.contains(above)))
             .cloned()
@@ -140,7 +141,7 @@ impl Manifest {
     ) -> Vec<PathBuf> {
         let mut left = Vec::new();
         for path in self.paths_of(parent, name, source) {
-            let may_hold_data = self.may_hold_data(&path);
+            let may_hold_data = self.may_hold_data(&path) && !source.withholds(&parent.join(&path));
             let Some(entry) = self.entries.get_mut(&path) else {
                 continue;
             };
@@ -174,7 +175,7 @@ impl Manifest {
             let (old, new) = (self.entries.get(&path), source.entries.get(&path));
             let differs =
                 self.pending.contains_key(&path) || old.map(FileEntry::version) != new.map(FileEntry::version);
-            if differs && (new.is_some() || !self.is_data(&path)) {
+            if differs && (new.is_some() || !self.is_data(&path) || source.withholds(&parent.join(&path))) {
                 let origin = checkout.origin_of(&path);
                 changes.insert(path, new.map(|new| FileEntry { origin, ..new.clone() }));
             }

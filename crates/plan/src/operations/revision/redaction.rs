@@ -6,6 +6,7 @@ use serde_json::Value;
 
 use super::ValueChange;
 use hoist_base::difference::confidential::{is_confidential, mentions_secret};
+use hoist_base::difference::supplied::SuppliedAttributes;
 use hoist_compose::plain_yaml;
 
 const HIDDEN: &str = "(hidden)";
@@ -23,11 +24,14 @@ const NAMES: [&str; 7] = [
 ];
 
 /// The values of variables that seem to be secret. Interpolation can repeat them in any attribute.
-pub struct Redaction(BTreeSet<String>);
+pub struct Redaction {
+    values: BTreeSet<String>,
+    supplied: SuppliedAttributes,
+}
 
 impl Redaction {
-    /// Collects the values from canonical projects.
-    pub fn of<'a>(projects: impl IntoIterator<Item = &'a str>) -> Redaction {
+    /// Collects the values from canonical projects. `supplied` are hidden whatever their values are.
+    pub fn of<'a>(projects: impl IntoIterator<Item = &'a str>, supplied: SuppliedAttributes) -> Redaction {
         let mut values = BTreeSet::new();
         for project in projects.into_iter().filter_map(|text| plain_yaml("project", text).ok()) {
             let project = hoist_compose::jobs::as_services(project);
@@ -49,15 +53,16 @@ impl Redaction {
                 }
             }
         }
-        Redaction(values)
+        Redaction { values, supplied }
     }
 
     /// Hides the value of a changed attribute if it may be secret.
     pub fn apply(&self, change: &mut ValueChange) {
         let ValueChange { attribute, value, .. } = change;
         let is_name = attribute.split('.').next().is_some_and(|first| NAMES.contains(&first));
-        let repeats = self.0.iter().any(|secret| value.contains(secret));
-        if !is_name && (repeats || is_confidential(attribute, []) || mentions_secret(value)) {
+        let repeats = self.values.iter().any(|secret| value.contains(secret));
+        let is_supplied = self.supplied.cover(attribute);
+        if !is_name && (is_supplied || repeats || is_confidential(attribute, []) || mentions_secret(value)) {
             HIDDEN.clone_into(value);
         }
     }
@@ -80,7 +85,7 @@ impl Redaction {
             text = format!("{before}{HOOK}{HIDDEN}{}", end.map_or("`", |end| &rest[end..]));
         }
         // Longer values come before their prefixes.
-        for secret in self.0.iter().rev() {
+        for secret in self.values.iter().rev() {
             text = text.replace(secret, HIDDEN);
         }
         let is_secret = |word: &str| word.contains(['=', '@']) && mentions_secret(word);

@@ -52,6 +52,7 @@ fn revision(applied: Applied) -> Revision {
         changed: Vec::new(),
         promoted: [].into(),
         decrypted: [].into(),
+        supplied: Default::default(),
         applied,
     }
 }

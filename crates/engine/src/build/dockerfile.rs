@@ -1,21 +1,62 @@
-//! Reads the ports that the last stage of a Dockerfile exposes. Does not know those of base images.
+//! Reads what a Dockerfile exposes and copies. Does not know what its base images do.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 type Variables = BTreeMap<String, String>;
 
 #[derive(Clone, Default)]
 struct Stage {
+    name: Option<String>,
     arguments: Variables,
     environment: Variables,
     ports: Vec<String>,
+    /// The positions of the earlier stages that it starts from, copies from or mounts.
+    needs: Vec<usize>,
+    copies: Vec<FileCopy>,
 }
 
-/// Returns the ports in their order, such as `80`, `7000-7010` and `53/udp`. TCP has no suffix.
+/// A `COPY` or `ADD` from a build context.
+#[derive(Debug, Clone, Default)]
+pub(super) struct FileCopy {
+    /// The name of an additional context or of an image. `None`: the context of the build.
+    pub from: Option<String>,
+    /// Patterns, relative to that context.
+    pub sources: Vec<String>,
+    /// The patterns of `--exclude`.
+    pub excluded: Vec<String>,
+}
+
+/// Returns the ports of the last stage in their order, such as `80`, `7000-7010` and `53/udp`. TCP has no suffix.
 pub fn exposed_ports(dockerfile: &str) -> Vec<String> {
-    let mut named_stages: BTreeMap<String, Stage> = BTreeMap::new();
+    stages(dockerfile, &Variables::new()).pop().unwrap_or_default().ports
+}
+
+/// Returns the copies of the stage `target`, or else of the last one, and of all stages that it needs.
+pub(super) fn copies(dockerfile: &str, arguments: &Variables, target: Option<&str>) -> Vec<FileCopy> {
+    let stages = stages(dockerfile, arguments);
+    let named = target.and_then(|name| position(&stages, name));
+    let mut needed: BTreeSet<usize> = named.or(stages.len().checked_sub(1)).into_iter().collect();
+    let mut copies = Vec::new();
+    for (index, stage) in stages.into_iter().enumerate().rev() {
+        if needed.contains(&index) {
+            needed.extend(stage.needs);
+            copies.extend(stage.copies);
+        }
+    }
+    copies
+}
+
+/// Finds a stage by its name or its number.
+fn position(stages: &[Stage], name: &str) -> Option<usize> {
+    let by_name = (stages.iter()).position(|stage| stage.name == Some(name.to_lowercase()));
+    by_name.or_else(|| name.parse().ok().filter(|number| *number < stages.len()))
+}
+
+/// `given`: the arguments of the build.
+fn stages(dockerfile: &str, given: &Variables) -> Vec<Stage> {
+    let mut earlier: Vec<Stage> = Vec::new();
     let mut globals: Option<Variables> = None;
-    let (mut name, mut stage) = (None::<String>, Stage::default());
+    let mut stage = Stage::default();
     for words in instructions(dockerfile) {
         let Some((keyword, words)) = words.split_first() else {
             continue;
@@ -28,21 +69,39 @@ pub fn exposed_ports(dockerfile: &str) -> Vec<String> {
         };
         match (keyword.to_uppercase().as_str(), words) {
             ("FROM", _) => {
-                let globals: &Variables = globals.get_or_insert_with(|| stage.arguments.clone());
+                if globals.is_some() {
+                    earlier.push(stage.clone());
+                }
+                let globals: &Variables = globals.get_or_insert(stage.arguments);
                 let operands = words.iter().filter(|word| !word.starts_with("--"));
                 let mut operands = operands.map(|word| expand(word, globals).to_lowercase());
-                named_stages.extend(name.map(|name| (name, stage)));
-                stage = operands
-                    .next()
-                    .and_then(|base| named_stages.get(&base).cloned())
-                    .unwrap_or_default();
-                name = operands.nth(1);
+                let base = operands.next().and_then(|base| position(&earlier, &base));
+                stage = Stage {
+                    name: operands.nth(1),
+                    needs: base.into_iter().collect(),
+                    copies: Vec::new(),
+                    ..base.map(|index| earlier[index].clone()).unwrap_or_default()
+                };
             }
             ("ARG", _) => {
                 for word in words {
-                    let global = || Some((word.clone(), globals.as_ref()?.get(word)?.clone()));
-                    stage.arguments.extend(assignment(word).or_else(global));
+                    let name = word.split_once('=').map_or(word.as_str(), |(name, _)| name);
+                    let of = |all: &Variables| Some((name.to_owned(), all.get(name)?.clone()));
+                    let value = of(given).or_else(|| assignment(word));
+                    stage.arguments.extend(value.or_else(|| of(globals.as_ref()?)));
                 }
+            }
+            ("COPY" | "ADD", _) => {
+                let copy = file_copy(words, &variables);
+                match copy.from.as_ref().and_then(|name| position(&earlier, name)) {
+                    Some(index) => stage.needs.push(index),
+                    None => stage.copies.push(copy),
+                }
+            }
+            ("RUN", _) => {
+                let mounts = words.iter().filter_map(|word| word.strip_prefix("--mount="));
+                let names = (mounts.flat_map(|mount| mount.split(','))).filter_map(|part| part.strip_prefix("from="));
+                stage.needs.extend(names.filter_map(|name| position(&earlier, name)));
             }
             ("ENV", [variable, value @ ..]) if !variable.contains('=') => {
                 stage
@@ -63,7 +122,29 @@ pub fn exposed_ports(dockerfile: &str) -> Vec<String> {
             _ => {}
         }
     }
-    stage.ports
+    earlier.push(stage);
+    earlier
+}
+
+fn file_copy(words: &[String], variables: &Variables) -> FileCopy {
+    let (options, operands) = words.split_at(words.iter().take_while(|word| word.starts_with("--")).count());
+    let values = |option: &'static str| {
+        let values = options.iter().filter_map(move |word| word.strip_prefix(option));
+        values.map(|value| expand(value, variables))
+    };
+    // The form in JSON has lost its quotes.
+    let joined = operands.join(" ");
+    let mut sources: Vec<&str> = match joined.strip_circumfix('[', ']') {
+        Some(list) => list.split(',').map(str::trim).collect(),
+        None => operands.iter().map(String::as_str).collect(),
+    };
+    sources.pop();
+    sources.retain(|source| !source.starts_with("<<"));
+    FileCopy {
+        from: values("--from=").next(),
+        sources: sources.iter().map(|source| expand(source, variables)).collect(),
+        excluded: values("--exclude=").collect(),
+    }
 }
 
 fn parse_port(word: &str) -> Option<String> {
