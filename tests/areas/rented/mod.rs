@@ -3,6 +3,7 @@
 
 mod addresses;
 mod closed_ports;
+mod developer;
 mod logins;
 mod quick_start;
 

@@ -1,0 +1,3 @@
+FROM busybox
+COPY . /app
+CMD ["httpd", "-f", "-p", "8000", "-h", "/app"]
