@@ -26,9 +26,10 @@ services:
     volumes: ['data:/data']
   cache:
     image: busybox:latest
-    command: [sleep, '3600']
+    # Hoist keeps the volume, so only the service itself can lose its data.
+    command: [sh, -c, 'find /spool -mindepth 1 -delete; exec sleep 3600']
     init: true
-    volumes: [/cache]
+    volumes: [/spool]
 volumes:
   data: {external: true}
 ";
