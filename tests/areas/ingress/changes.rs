@@ -255,7 +255,7 @@ fn ingress_loses_no_request_when_the_pool_changes() {
     assert_all_hosts_answer(&project, "http://anything/", "web", "200");
     hoist_other(&["down"]).succeeds();
     requests.survived("another project is removed");
-    assert_all_hosts_answer(&project, "http://other.example.org/", "web", "200");
+    assert_all_hosts_answer(&project, "http://other.example.org/", "no", "404");
 
     // Renew the certificate and the image of the routers.
     certificate(&project);
