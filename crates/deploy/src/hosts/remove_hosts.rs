@@ -24,6 +24,7 @@ use hoist_bootstrap::pki::HostLogin;
 use hoist_compose::Project;
 use hoist_engine::error::{Logged, cause_chain};
 use hoist_engine::observation::ObservedVolume;
+use hoist_engine::quorum::QuorumAnswer;
 use hoist_engine::{Engines, labels};
 use hoist_hosts::{Host, HostError, ProviderKind};
 use hoist_plan::data::as_volume;
@@ -440,7 +441,12 @@ async fn remove_with_all(host: &Host, survey: &PoolSurvey, operator: &Operator) 
             let login = HostLogin::open(host, &operator.runtime, operator.ssh_timeout).await?;
             let owned = login.report.check_owner(&survey.certificate_store, operator.adopt);
             owned.map_err(|error| error.of_pool(&host.pool))?;
-            super::trust::leave_pool(host, engine, operator).await?;
+            // An earlier run may have closed the API, after the engine has left.
+            let is_closed = survey.quorum.answers.get(&host.name) == Some(&QuorumAnswer::NoEngine);
+            if !is_closed || login.report.cluster.is_some() {
+                hoist_bootstrap::leave(host, engine, &operator.runtime).await?;
+            }
+            super::trust::delete_pool_key(host, operator).await;
             super::address::release(host, &survey.nodes, operator).await?;
             hoist_bootstrap::firewall::remove(host, &operator.runtime).await?;
             hoist_bootstrap::close_machine(host, &operator.runtime).await?;

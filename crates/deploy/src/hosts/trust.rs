@@ -10,9 +10,8 @@ use crate::pool::protection::connect;
 use crate::pool::trust::HostSessions;
 pub use crate::pool::trust::of_pool;
 use hoist_bootstrap::pki::{self, CertificateStore};
-use hoist_bootstrap::{self as bootstrap, BootstrapError, esp, host_key};
+use hoist_bootstrap::{esp, host_key};
 use hoist_compose::Project;
-use hoist_engine::Engine;
 use hoist_hosts::{Host, HostKey, Providers};
 
 impl HostSessions {
@@ -67,13 +66,6 @@ pub(super) async fn before_bootstrap(
         esp::check(&connect(&host, operator).await?).await?;
     }
     Ok(host)
-}
-
-/// Makes a machine that outlives its removal leave the cluster, and deletes the pool key there.
-pub(super) async fn leave_pool(host: &Host, engine: &Engine, operator: &Operator) -> Result<(), BootstrapError> {
-    bootstrap::leave(host, engine, &operator.runtime).await?;
-    delete_pool_key(host, operator).await;
-    Ok(())
 }
 
 /// Deletes the pool key on a machine, or warns that it stays.
