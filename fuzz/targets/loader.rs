@@ -71,6 +71,7 @@ fuzz_target!(|text: &str| {
         unnamed_left_out: true,
         env_files_required: true,
         all_attributes_listed: false,
+        only_reads_backups: false,
     };
     match hoist_compose::load_model(&request) {
         Ok(model) => {
