@@ -46,6 +46,22 @@ fn healthy_pool_has_no_finding_and_one_examination() {
 }
 
 #[test]
+fn lost_host_is_created_again_while_the_file_has_it() {
+    let mut examined = healthy();
+    let mut lost = state(&mut examined).nodes[2].clone();
+    (lost.id, lost.ready) = ("former".into(), false);
+    lost.labels.insert(labels::HOST.into(), "d".into());
+    state(&mut examined).nodes.push(lost);
+    let command = |examined: &Examination| {
+        let mut findings = diagnose(examined).into_iter();
+        findings.find(|finding| finding.subject == "d").unwrap().command
+    };
+    assert!(command(&examined).ends_with("docker node rm former"));
+    examined.missing_hosts.push("d".into());
+    assert_eq!(command(&examined), "hoist up");
+}
+
+#[test]
 fn blocked_port_names_its_direction_and_hides_its_effects() {
     let mut examined = healthy();
     lose_datagrams(&mut examined, "b", |one| one.sender == 0 && one.port == 4789);

@@ -83,6 +83,7 @@ pub(super) async fn examine(
         refusal: refusal.map(|error| (error.to_string(), error.hint().to_owned())),
         ca_expires: known.map(|known| known.record().ca.certificate.expires),
         hosts,
+        missing_hosts: survey.difference.create.iter().map(|host| host.name.clone()).collect(),
         cluster,
         address_problems,
         firewall_problems,

@@ -21,6 +21,8 @@ pub struct Examination {
     /// Unix time at which the pool's CA expires, if the pool uses TLS.
     pub ca_expires: Option<i64>,
     pub hosts: Vec<ExaminedHost>,
+    /// The names of the hosts that the file has, and their provider does not.
+    pub missing_hosts: Vec<String>,
     /// `None` if no manager has a leader.
     pub cluster: Option<Result<ClusterState, String>>,
     /// The data of the project on hosts that are gone.

@@ -34,7 +34,10 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
             add(Severity::Note, name, cause, "hoist hosts up".to_owned());
         }
         let is_current = examined.host(name).is_some() && examined.node(name).is_some_and(|own| own.id == node.id);
-        if !node.ready && !is_current {
+        if !node.ready && examined.missing_hosts.iter().any(|missing| missing == name) {
+            let cause = "the machine of this host is gone".to_owned();
+            add(Severity::Warning, name, cause, "hoist up".to_owned());
+        } else if !node.ready && !is_current {
             let cause = "the cluster lists a node that is down and belongs to no host of the pool".to_owned();
             let command = on_manager(examined, &format!("docker node rm {}", word(&node.id)));
             add(Severity::Warning, name, cause, command);
