@@ -279,6 +279,42 @@ fn services_share_the_time_that_new_replicas_must_live() {
     );
 }
 
+/// A busy host reports an end so late that the first replica seems to have lived long enough.
+#[test]
+fn successor_of_a_replica_that_ends_late_must_live_too() {
+    let file = |version: u32| {
+        services(format!(
+            "services:
+  worker: {{image: 'app:{version}'}}
+  slow: {{image: 'other:{version}', healthcheck: {{test: 'true', interval: 30s, start_interval: 30s}}}}"
+        ))
+    };
+    for (lives_after_first, works) in [(2, false), (600, true)] {
+        without_shop(async |pool, state| {
+            run_all_in(pool, state, &[(file(1), Command::Up)]).await;
+            let killing = async {
+                let mut lives = 7;
+                loop {
+                    let all = pool.with(|state| observed::containers(state, "shop"));
+                    let mut new = all.iter().filter(|found| found.tagged_image.starts_with("app:2"));
+                    if let Some(found) = new.find(|found| found.is_running) {
+                        sleep(Duration::from_secs(lives)).await;
+                        // The command may have replaced it meanwhile.
+                        let _gone = pool.with(|state| state.kill_process(found.host, &found.id));
+                        lives = lives_after_first;
+                    }
+                    sleep(Duration::from_millis(100)).await;
+                }
+            };
+            let ending = tokio::select! {
+                ending = run(pool, state, "ann", file(2), Command::Up) => ending,
+                () = killing => unreachable!(),
+            };
+            assert_eq!(ending == Ending::Succeeded, works, "{ending:?}");
+        });
+    }
+}
+
 #[test]
 fn container_that_dies_goes_back_and_the_former_one_restarts() {
     let file = |version: u32, rest: &str| {

@@ -105,7 +105,12 @@ async fn of_tasks(
         if let Some(current) = current.filter(is_stopped) {
             return Err(swarm_update::explain(context, service, &current, Some(&dead)).await?);
         }
-        if !may_die || attempt == ATTEMPTS {
+        // Another service may have restarted the database, or a busy host reports the end late. The successor tells.
+        let is_late = |started: &ObservedTask| {
+            started.id == dead.id && dead.since - started.since > period(context, service).as_secs_f64()
+        };
+        let gets_successor = may_die || restarts != Restarts::NONE && new.tasks.iter().any(is_late);
+        if !gets_successor || attempt == ATTEMPTS {
             return Err(converge::failure(context, &planned, &dead).await);
         }
         attempt += 1;
@@ -121,7 +126,7 @@ async fn of_tasks(
     Ok(())
 }
 
-/// Returns a task that has ended before its time was over. `must_run`: exit code 0 counts too.
+/// Returns a new task that has ended, as soon as there is one within their time. `must_run`: exit code 0 counts too.
 async fn first_death(
     context: &StepContext,
     service: &str,
@@ -129,12 +134,9 @@ async fn first_death(
     must_run: bool,
 ) -> Result<Option<ObservedTask>, StepError> {
     let period = period(context, service);
-    // The command may ask late, after another service has restarted the database. Both times are those of one host.
     let has_died = |task: &&ObservedTask| {
-        let is_young =
-            |started: &ObservedTask| started.id == task.id && task.since - started.since <= period.as_secs_f64();
         (task.state == TaskState::Failed || must_run && task.state == TaskState::Complete)
-            && new.tasks.iter().any(is_young)
+            && new.tasks.iter().any(|started| started.id == task.id)
     };
     loop {
         let left = period.saturating_sub(new.since.elapsed());
