@@ -10,13 +10,12 @@ use hoist_test_support::{Project, docker, engine_start, get, inside, run, try_in
 use crate::security::project;
 use crate::shared::bare_hosts;
 
-const METADATA: &str = "169.254.169.254";
 const PORTS: [u16; 5] = [22, 2376, 2377, 7946, 8080];
 
 struct Pool {
     project: Project,
     machines: Vec<Host>,
-    /// A container on the network of the machines. It also acts as a metadata service.
+    /// A container on the network of the machines.
     outsider: String,
     /// The settings that admit only this machine.
     closed: String,
@@ -35,15 +34,12 @@ impl Pool {
         let outsider = docker(&[
             "run",
             "-d",
-            "--cap-add=NET_ADMIN",
             &format!("--network=hoist-{metal}"),
             &format!("--label=dev.hoist.pool={metal}"),
             "busybox",
-            "sh",
-            "-c",
-            &format!("ip address add {METADATA}/32 dev eth0 && httpd -f"),
+            "httpd",
+            "-f",
         ]);
-        inside(&machines[0].id, &format!("ip route add {METADATA} dev eth0"));
         // `ssh` ignores `HOME`, and would change the user's `known_hosts`.
         let path = std::env::var("PATH").unwrap();
         project.write(
@@ -127,15 +123,16 @@ fn state_is_private(pool: &Pool) {
 fn outsider_and_container_are_kept_out(pool: &Pool) {
     let address = &pool.machines[0].login.address;
     assert_eq!(pool.open_ports(0), [22, 2376, 8080]);
-    assert!(pool.container_reaches(METADATA, 80) && pool.container_reaches(address, 2376));
+    // On a cloud server, a request would go to the real service.
+    let blocks_metadata = || {
+        pool.on_host("nft list chain inet hoist metadata")
+            .contains("ip daddr 169.254.169.254 reject")
+    };
+    assert!(blocks_metadata() && pool.container_reaches(address, 2376));
     pool.write(1, &pool.closed);
     pool.project.hoist(&["up"]);
     assert_eq!(pool.open_ports(0), [0; 0]);
-    assert!(
-        !pool.container_reaches(METADATA, 80)
-            && !pool.container_reaches(address, 2376)
-            && !pool.container_reaches(address, 2377)
-    );
+    assert!(blocks_metadata() && !pool.container_reaches(address, 2376) && !pool.container_reaches(address, 2377));
     assert!(pool.container_reaches(&inside(&pool.outsider, "hostname -i"), 80));
     get(&format!("{address}:8080"), "/hostname").unwrap();
     assert!(pool.project.hoist(&["plan"]).contains("nothing to do"));
