@@ -106,10 +106,10 @@ async fn of_tasks(
             return Err(swarm_update::explain(context, service, &current, Some(&dead)).await?);
         }
         // Another service may have restarted the database, or a busy host reports the end late. The successor tells.
-        let is_late = |started: &ObservedTask| {
-            started.id == dead.id && dead.since - started.since > period(context, service).as_secs_f64()
+        let is_young = |started: &ObservedTask| {
+            started.id == dead.id && dead.since - started.since <= period(context, service).as_secs_f64()
         };
-        let gets_successor = may_die || restarts != Restarts::NONE && new.tasks.iter().any(is_late);
+        let gets_successor = may_die || restarts != Restarts::NONE && !new.tasks.iter().any(is_young);
         if !gets_successor || attempt == ATTEMPTS {
             return Err(converge::failure(context, &planned, &dead).await);
         }
@@ -134,14 +134,21 @@ async fn first_death(
     must_run: bool,
 ) -> Result<Option<ObservedTask>, StepError> {
     let period = period(context, service);
-    let has_died = |task: &&ObservedTask| {
-        (task.state == TaskState::Failed || must_run && task.state == TaskState::Complete)
-            && new.tasks.iter().any(|started| started.id == task.id)
-    };
+    let has_died =
+        |task: &&ObservedTask| task.state == TaskState::Failed || must_run && task.state == TaskState::Complete;
     loop {
         let left = period.saturating_sub(new.since.elapsed());
         let tasks = context.tasks.since(Instant::now()).await?;
-        let dead = tasks.iter().find(has_died);
+        let dead = new.tasks.iter().find_map(|started| {
+            let is_listed = tasks.iter().any(|task| task.id == started.id);
+            // Swarm keeps only the last tasks of a replica, so later ones stand for one that it has deleted.
+            let stands_for_it = |task: &&ObservedTask| {
+                let has_its_place =
+                    task.slot == started.slot && (task.slot.is_some() || task.node_id == started.node_id);
+                task.id == started.id || !is_listed && task.service_id == started.service_id && has_its_place
+            };
+            tasks.iter().filter(stands_for_it).find(has_died)
+        });
         if dead.is_some() || left.is_zero() {
             return Ok(dead.cloned());
         }
