@@ -27,7 +27,7 @@ services:
   cache:
     image: busybox:latest
     # Hoist keeps the volume, so only the service itself can lose its data.
-    command: [sh, -c, 'find /spool -mindepth 1 -delete; exec sleep 3600']
+    command: [sh, -c, 'rm -f /spool/.[!.]*; exec sleep 3600']
     init: true
     volumes: [/spool]
 volumes:
