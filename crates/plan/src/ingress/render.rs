@@ -110,7 +110,9 @@ pub(super) fn router(claims: &[Claim], nodes: u64, former: &FormerNames) -> Stri
                     .clone()
                     .flat_map(|(claim, index, route)| rules(claim, *index, route, *port)),
             );
-            let for_any_name = served.clone().filter(|(_, _, route)| route.hosts.is_empty());
+            // A TCP route knows no names, and gets all connections to its port.
+            let for_any_name =
+                (served.clone()).filter(|(_, _, route)| route.hosts.is_empty() && route.protocol != RouteProtocol::Tcp);
             for (name, project) in &former.0 {
                 if for_any_name.clone().any(|(claim, ..)| claim.project != *project) {
                     rules.push(RoutingRule::refusing(name));

@@ -603,7 +603,11 @@ fn route_without_host_gets_no_former_name_of_another_project() {
             vec![at(&format!("{project}.test"), None, route(80, 80))],
         )
     };
-    let any = claim("a", "any", vec![route(80, 80)]);
+    let tcp = ClaimedRoute {
+        protocol: RouteProtocol::Tcp,
+        ..route(7000, 7000)
+    };
+    let any = claim("a", "any", vec![route(80, 80), tcp]);
     let mut running = Vec::new();
     let mut refused_after = |claims: &[Claim]| {
         let system = super::system_on(claims, &[], &running).unwrap().unwrap();
@@ -613,6 +617,9 @@ fn route_without_host_gets_no_former_name_of_another_project() {
             ..Default::default()
         }];
         let lines = system.configs[0].content.lines();
+        let mut of_tcp = lines.clone().skip_while(|line| *line != "frontend listen:7000");
+        let backend = of_tcp.find(|line| line.contains("default_backend"));
+        assert!(backend.is_none_or(|line| line.contains("any")), "{backend:?}");
         let refusing = lines.filter_map(|line| line.split_once("use_backend not_found if { var(txn.host) -m str "));
         refusing.map(|(_, name)| name).collect::<String>()
     };
