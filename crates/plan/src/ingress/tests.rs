@@ -607,10 +607,12 @@ fn route_without_host_gets_no_former_name_of_another_project() {
         protocol: RouteProtocol::Tcp,
         ..route(7000, 7000)
     };
-    let any = claim("a", "any", vec![route(80, 80), tcp]);
+    let tcp = claim("a", "tcp", vec![tcp]);
+    let any = claim("a", "any", vec![route(80, 80)]);
     let mut running = Vec::new();
     let mut refused_after = |claims: &[Claim]| {
-        let system = super::system_on(claims, &[], &running).unwrap().unwrap();
+        let claims = [claims, std::slice::from_ref(&tcp)].concat();
+        let system = super::system_on(&claims, &[], &running).unwrap().unwrap();
         running = vec![hoist_engine::observation::ObservedService {
             name: super::NAME.to_owned(),
             spec: system.routers.spec,
@@ -618,8 +620,8 @@ fn route_without_host_gets_no_former_name_of_another_project() {
         }];
         let lines = system.configs[0].content.lines();
         let mut of_tcp = lines.clone().skip_while(|line| *line != "frontend listen:7000");
-        let backend = of_tcp.find(|line| line.contains("default_backend"));
-        assert!(backend.is_none_or(|line| line.contains("any")), "{backend:?}");
+        let backend = of_tcp.find(|line| line.contains("use_backend")).unwrap();
+        assert!(backend.contains("tcp"), "{backend}");
         let refusing = lines.filter_map(|line| line.split_once("use_backend not_found if { var(txn.host) -m str "));
         refusing.map(|(_, name)| name).collect::<String>()
     };
