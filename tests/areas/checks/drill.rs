@@ -84,7 +84,8 @@ fn drill(test: &str, rounds: u64) {
     let twin = twin(&project);
     let mut first = None;
     for _ in 0..rounds {
-        let report = json(&project.run(&DRILL).fails(46, &["service `cache`"]).stdout);
+        let ended = project.run(&DRILL);
+        let report = json(&ended.fails(46, &["without an operator: service `cache`\n"]).stdout);
         println!("{}", report["services"]);
         let expected = json!([
             ["cache", "interrupted", "lost"],
