@@ -382,3 +382,20 @@ async fn connect(host: &Host, runtime: &Path) -> Result<SshSession, BootstrapErr
 async fn change(session: &SshSession, variables: &[(&str, &str)]) -> Result<(), BootstrapError> {
     session.run_with_variables(STEP, SCRIPT, variables).await.map(drop)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::RULES;
+
+    /// Kernels before 5.19 refuse the whole table otherwise.
+    #[test]
+    fn only_prerouting_reaches_the_test_of_the_interface() {
+        let chains_with = |text: &str| -> Vec<&str> {
+            let chains = RULES.split("  chain ").skip(1).filter(|chain| chain.contains(text));
+            chains.filter_map(|chain| chain.split(' ').next()).collect()
+        };
+        assert_eq!(chains_with(" fib "), ["private_sources"]);
+        assert_eq!(chains_with("goto private_sources"), ["prerouting"]);
+        assert_eq!(chains_with("hook prerouting"), ["prerouting"]);
+    }
+}
