@@ -18,8 +18,20 @@ ask() {
     esac
 }
 export -f ask
-for ((number = 0; $# >= 4; number++)); do
-    timeout 3 bash -c 'ask "$@"' ask "$number" "$1" "$2" "$3" "$4" 2>/dev/null &
-    shift 4
+ask_all() {
+    for ((number = 0; $# >= 4; number++)); do
+        timeout 3 bash -c 'ask "$@"' ask "$number" "$1" "$2" "$3" "$4" &
+        shift 4
+    done
+    wait
+}
+# AppArmor can refuse the signal of `timeout`, so a long silence ends this too.
+exec 4< <(exec 2>/dev/null; ask_all "$@")
+while :; do
+    read -r -t 10 line <&4
+    case $? in
+        0) echo "$line" ;;
+        1) wait $!; exit 0 ;;
+        *) exit 0 ;;
+    esac
 done
-wait

@@ -14,6 +14,7 @@ pub(crate) const COMMAND: &str = "dump";
 pub(crate) const SOCKET: &str = "/var/run/docker.sock";
 /// Gets the file `output`.
 pub(crate) const FOLDER: &str = "/backup/dump";
+const SUPERVISOR: &str = include_str!("dump.sh");
 
 pub(crate) async fn write(engine: &Engine, project: &str, service: &str, command: &str) -> Result<(), Failure> {
     let path = format!("{FOLDER}/output");
@@ -38,7 +39,7 @@ async fn run(engine: &Engine, project: &str, service: &str, command: &str, mut f
     let container = all.find(|found| found.is_running() && !found.is_one_off());
     let container = container.ok_or_else(|| format!("no replica of `{service}` runs on the host of its data"))?;
     let mut process = jobs::shell_command(command);
-    let supervisor = ["sh", "-c", include_str!("dump.sh"), "sh"].map(str::to_owned);
+    let supervisor = ["sh", "-c", SUPERVISOR, "sh"].map(str::to_owned);
     process.cmd = Some([supervisor.to_vec(), process.cmd.unwrap_or_default()].concat());
     process.attach_stdin = Some(true);
     let (id, mut streams) = engine.exec_attached(&container.id, process, None).await?;
@@ -52,5 +53,24 @@ async fn run(engine: &Engine, project: &str, service: &str, command: &str, mut f
         }
         0 => Ok(file.sync_all()?),
         code => Err(format!("the `dump` of `{service}` exited with code {code}").into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::{Command, Stdio};
+
+    #[test]
+    fn dump_ends_if_signals_are_refused() {
+        let script = format!("kill() {{ return 1; }}\n{}", super::SUPERVISOR);
+        let mut supervisor = Command::new("timeout")
+            .args(["20", "sh", "-c", &script, "sh", "sh", "-c", "echo rows; exit 7"])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .spawn()
+            .unwrap();
+        let _open_input = supervisor.stdin.take();
+        let output = supervisor.wait_with_output().unwrap();
+        assert_eq!((output.status.code(), &output.stdout[..]), (Some(7), &b"rows\n"[..]));
     }
 }

@@ -18,10 +18,10 @@ dump=$!
   read -r _ <&3
   for signal in TERM TERM KILL KILL KILL; do end_leaves "$dump"; sleep 1; done
   # The command keeps starting new processes. The engine has given it a process group of its own.
-  kill -s KILL -- "-$$"
+  kill -s KILL -- "-$$" || true
 } >/dev/null 2>&1 &
 wait "$dump" 2>/dev/null
 code=$?
-kill $! 2>/dev/null
-wait $! 2>/dev/null
+# AppArmor can refuse the signal. The watcher then ends with the input, which stays open until this has ended.
+if kill $! 2>/dev/null; then wait $! 2>/dev/null; fi
 exit "$code"

@@ -13,8 +13,9 @@ use hoist_engine::observation::ObservedNode;
 pub const OLDEST_MAINTAINED: u32 = 29;
 /// The list of maintained release branches.
 pub const SUPPORT_SOURCE: &str = "https://github.com/moby/moby/blob/master/project/BRANCHES-AND-TAGS.md";
-/// The first release without any of [`KNOWN_BUGS`].
-pub const RECOMMENDED: Release = Release(29, 9, 3);
+/// It has none of [`KNOWN_BUGS`], and is the first whose AppArmor profile lets processes of `exec` send signals on
+/// Ubuntu 26.04.
+pub const RECOMMENDED: Release = Release(29, 10, 1);
 
 const ANY: Release = Release(0, 0, 0);
 
@@ -243,10 +244,10 @@ mod tests {
     }
 
     #[test]
-    fn recommended_release_is_the_first_without_problems() {
+    fn recommended_release_has_no_problems() {
         assert_eq!(assess(&RECOMMENDED.to_string()).unwrap().problems(), None);
         let fixes = KNOWN_BUGS.iter().flat_map(|bug| bug.affected).map(|(_, fixed)| *fixed);
-        assert_eq!(fixes.max(), Some(RECOMMENDED));
+        assert!(fixes.max().is_some_and(|last| last <= RECOMMENDED));
     }
 
     #[test]
