@@ -3,7 +3,9 @@ docker_repository() (
   # shellcheck source=/dev/null
   . /etc/os-release
   case $1:$ID in
-    apt:debian | apt:ubuntu | apt:raspbian | dnf:fedora | dnf:rhel) family=$ID ;;
+    apt:debian | apt:ubuntu | apt:raspbian | dnf:fedora | dnf:rhel | dnf:rocky) family=$ID ;;
+    dnf:almalinux) family=alma ;;
+    dnf:ol) family=oracle ;;
     apt:*) case " ${ID_LIKE-} " in *" ubuntu "*) family=ubuntu ;; *) family=debian ;; esac ;;
     *) family=centos ;;
   esac

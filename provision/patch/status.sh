@@ -59,8 +59,8 @@ case $manager in
       awk -F ' *[|] *' '$3 ~ /Packages$/ { sub(/^ */, "", $1); print $1, $2 }')
     ;;
   dnf)
-    offered=$(dnf -q repoquery --available --queryformat '%{name} %{version}-%{release}\n' moby-engine docker-ce 9>&- |
-      sort -rV)
+    offered=$(dnf -q repoquery --available --queryformat '%{name} %{version}-%{release}\n' \
+      moby-engine docker-ce docker 9>&- | sort -rV)
     ;;
   zypper)
     offered=$(zypper --non-interactive --quiet --no-refresh search --details --match-exact --type package docker 9>&- |

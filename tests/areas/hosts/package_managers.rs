@@ -78,6 +78,12 @@ impl PackageHost {
         inside(&self.id, "dockerd | sed 's/Docker version //; s/, build//'")
     }
 
+    #[track_caller]
+    fn has_no_repository_of_docker(&self) {
+        let search = "grep -rqs download.docker.com /etc/apt /etc/yum.repos.d && exit 9; exit 0";
+        try_inside(&self.id, search).succeeds();
+    }
+
     fn try_status(&self) -> CommandResult {
         try_inside(&self.id, &format!("packages=yes\n{}", patch::STATUS))
     }
@@ -102,6 +108,7 @@ fn scripts_work_with_apt_dnf_and_zypper() {
         os_updates_leave_the_engine(&host, engine);
         if manager == "dnf" {
             modules_of_the_running_kernel_are_installed(&host);
+            each_system_gets_its_own_source(PackageHost::start(&image, manager, &cleanup));
         }
         if manager != "zypper" {
             installed_engine_keeps_its_source(host, engine);
@@ -137,6 +144,26 @@ fn modules_of_the_running_kernel_are_installed(host: &PackageHost) {
         "kernel-modules-extra-6.12.0-55.noarch"
     );
     inside(&host.id, "rm /usr/local/bin/uname; rpm --erase kernel-modules-extra");
+}
+
+fn each_system_gets_its_own_source(mut host: PackageHost) {
+    host.trusted = Some(host.prepare("serve_docker_repository"));
+    inside(&host.id, "rm /srv/distribution/moby-engine*");
+    host.prepare("publish docker 25.0.8 1");
+    let become_system = |id: &str, folder: &str| {
+        let release = format!("printf 'ID={id}\\nVERSION_ID=41\\n' >/etc/os-release");
+        let repository = format!("ln -s fedora /srv/www/linux/{folder}");
+        let reset = "rpm --erase docker-ce; rm -f /etc/yum.repos.d/docker-ce.repo";
+        inside(&host.id, &format!("{reset}; {release}; {repository}"));
+    };
+    for (id, folder) in [("rocky", "rocky"), ("almalinux", "alma"), ("ol", "oracle")] {
+        become_system(id, folder);
+        host.installs(Install::Auto, None, "29.1.3 docker-ce");
+    }
+    become_system("amzn", "centos");
+    host.installs(Install::Auto, None, "25.0.8 docker");
+    assert_eq!(host.status().engine_update(), None);
+    host.has_no_repository_of_docker();
 }
 
 fn os_updates_leave_the_engine(host: &PackageHost, engine: &str) {
@@ -184,11 +211,9 @@ fn dockers_repository_is_preferred(mut host: PackageHost, engine: &str) {
     // Only the distribution has this version.
     host.trusted = Some(fingerprint);
     host.installs(Install::Auto, Some("25"), &format!("25.0.3 {engine}"));
-    try_inside(
-        &host.id,
-        "grep -rqs download.docker.com /etc/apt /etc/yum.repos.d && exit 9; exit 0",
-    )
-    .succeeds();
+    host.has_no_repository_of_docker();
+    host.install(Install::DockerCe, Some("99")).exits(3);
+    host.has_no_repository_of_docker();
     inside(
         &host.id,
         &format!("dpkg --purge {engine}; rpm --erase {engine}; ! command -v dockerd"),
