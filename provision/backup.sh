@@ -22,6 +22,9 @@ if [ -f /run/secrets/environment ]; then
   done </run/secrets/environment
 fi
 
+# ssh would try to add the server's other keys to `known_hosts`, which is a secret that nobody can write to.
+{ printf '\nHost *\n  UpdateHostKeys no\n' >>/etc/ssh/ssh_config; } 2>/dev/null || true
+
 exec_restic() {
   while IFS= read -r option; do
     if [ -n "$option" ]; then set -- --option "$option" "$@"; fi
@@ -32,12 +35,27 @@ END
 }
 restic() (exec_restic "$@")
 
-# open RETRIES: sets `found` to 0, or to 10 if there is no repository. restic itself would try for a
+# in_turn ARGUMENT...: runs restic once no lock is in its way. restic cannot tell that the process of
+# another container has died, so the lock of that one lasts until it is 30 minutes old.
+in_turn() {
+  for _ in $(seq 7); do
+    restic --retry-lock 5m "$@" && return
+    outcome=$?
+    if [ "$outcome" != 11 ]; then break; fi
+    echo "waiting for another user of the repository" >&2
+    restic unlock --quiet >&2
+  done
+  return "$outcome"
+}
+
+missing='bucket does not exist|ContainerNotFound'
+
+# read_config RETRIES [OPTION]: sets `found` to the exit code of restic. restic itself would try for a
 # quarter of an hour, also for a missing bucket.
-open() {
-  found=0 ticks=0 missing='bucket does not exist|ContainerNotFound'
+read_config() {
+  found=0 ticks=0
   : >/tmp/error
-  exec_restic --no-lock cat config >/dev/null 2>/tmp/error &
+  exec_restic ${2:+"$2"} cat config >/dev/null 2>/tmp/error &
   while sleep 0.2 && kill -0 $! 2>/dev/null; do
     ticks=$((ticks + 1))
     if [ $ticks -gt 300 ] || grep -qE "$missing" /tmp/error || [ "$(grep -c retrying /tmp/error)" -gt "$1" ]; then
@@ -45,6 +63,11 @@ open() {
     fi
   done 2>/dev/null
   wait $! || found=$?
+}
+
+# open RETRIES: sets `found` to 0, or to 10 if there is no repository.
+open() {
+  read_config "$1" --no-lock
   if grep -qE "$missing" /tmp/error; then found=10; fi
   case $found in
     0 | 10) ;;
@@ -106,8 +129,19 @@ judge() {
   fi
 }
 
-# Hosts with SELinux refuse to remove its label, and the others to write it.
-restore() { restic --no-lock restore --verify --sparse --exclude-xattr security.selinux "$@"; }
+# Takes a lock if it can, because a prune deletes the files that it has rewritten.
+restore() {
+  # Hosts with SELinux refuse to remove its label, and the others to write it.
+  set -- restore --verify --sparse --exclude-xattr security.selinux "$@"
+  read_config 2
+  case $found in
+    0) in_turn "$@" ;;
+    # A prune has its lock. It may have died with its host, and a restore must not wait for that.
+    11) restic --no-lock "$@" || in_turn "$@" ;;
+    # The credentials only read, or the server's disk is full.
+    *) restic --no-lock "$@" ;;
+  esac
+}
 
 case ${1-} in
   # HOST TAGS files|loaded [OPTION_OF_FORGET...]
@@ -129,7 +163,7 @@ case ${1-} in
       if [ -n "${HOIST_DUMP-}" ]; then ln -s "$HOIST_DUMP" /backup/dump; fi
     fi
     open_or_create "${HOIST_MUST_EXIST-}"
-    # Removes only the locks of processes that have died.
+    # Removes only the locks that nobody has renewed for 30 minutes.
     restic unlock --quiet
     if [ -f /backup/data ]; then tags=$tags,file; fi
     if [ -d /backup/dump ]; then dump=/backup/dump/output; fi
@@ -148,7 +182,7 @@ case ${1-} in
     fi
     code=0
     # A snapshot of live data is partial until it is known that nothing has changed, also if this is killed.
-    restic backup --retry-lock 10m --host "$host" --tag "$tags${last_change:+,partial}" --group-by tags \
+    in_turn backup --host "$host" --tag "$tags${last_change:+,partial}" --group-by tags \
       ${parent:+--parent "$parent"} --exclude '*.hoist-restore' /backup/data ${dump:+"$dump"} >/tmp/saved || code=$?
     if [ "$code" != 0 ] && [ "$code" != 3 ]; then exit "$code"; fi
     id=$(sed -n 's/^snapshot \(.*\) saved$/\1/p' /tmp/saved)
@@ -161,7 +195,7 @@ case ${1-} in
       accept
     elif [ "$code $kind" = "3 files" ]; then
       # The snapshot lacks files. A restore that loads the dump needs none.
-      restic tag --retry-lock 10m --add partial "$id"
+      in_turn tag --add partial "$id"
       exit 3
     fi
     echo "${HOIST_VOLUME:-volume} on $host: saved $(sed -n 's/^processed //p' /tmp/saved) as snapshot $id"
@@ -174,7 +208,8 @@ case ${1-} in
     # A snapshot that has lost data must not push out a good one.
     if [ $# != 0 ] && [ "$verdict" = 0 ]; then
       # With code 11, another process has a lock. The next backup removes the old snapshots then.
-      restic forget --quiet --retry-lock 1m --tag "$tags" --group-by tags --prune "$@" || [ $? = 11 ]
+      # Other codes become 1, because 3 would say that the snapshot lacks files.
+      restic forget --quiet --retry-lock 1m --tag "$tags" --group-by tags --prune "$@" || [ $? = 11 ] || exit 1
     fi
     exit "$verdict"
     ;;
@@ -185,7 +220,7 @@ case ${1-} in
     tags=$3,replaced
     if [ -f /backup/data ]; then tags=$tags,file; fi
     restic unlock --quiet
-    restic backup --retry-lock 10m --host "$2" --tag "$tags" --force /backup/data >/tmp/saved
+    in_turn backup --host "$2" --tag "$tags" --force /backup/data >/tmp/saved
     id=$(sed -n 's/^snapshot \(.*\) saved$/\1/p' /tmp/saved)
     # It becomes the only copy, and may share damaged parts with older snapshots.
     restic --no-lock --no-cache dump "$id" /backup >/dev/null

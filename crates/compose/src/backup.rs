@@ -10,7 +10,7 @@ use crate::typed::read::{entries, flag, list, optional_flag, text, text_map, who
 const KEY: &str = "x-backup";
 /// The key of the credentials that cannot change the repository.
 const READ_ONLY: &str = "read_only";
-const IMAGE: &str = "restic/restic:0.18.1";
+const IMAGE: &str = "restic/restic:0.20.0";
 const SCRIPT: &str = include_str!("../../../provision/backup.sh");
 const BACKENDS: [&str; 7] = ["s3:", "swift:", "sftp:", "rest:", "b2:", "azure:", "gs:"];
 
@@ -86,7 +86,7 @@ pub fn add_job(tree: &mut Node, only_reads: bool, findings: &mut Findings) {
     let job = Node::map(
         &own.place,
         [
-            ("image", word(IMAGE)),
+            ("image", or("image", IMAGE)),
             ("secrets", Node::new(Value::List(secrets.collect()), own.place.clone())),
             ("triggers", Node::map(&own.place, triggers)),
         ],

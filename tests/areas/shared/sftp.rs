@@ -23,7 +23,8 @@ pub fn tools() -> String {
     .to_owned()
 }
 
-/// Starts an SFTP server, and returns the repository. Writes the project's `id` and `known_hosts`.
+/// Starts an SFTP server, and returns the repository. Writes the project's `id` and `known_hosts`, which
+/// has only one of the server's keys.
 pub fn sftp(project: &Project, address: &str) -> String {
     tools();
     let ([port], name) = (free_ports(), format!("{}-sftp", project.name));
@@ -35,7 +36,8 @@ pub fn sftp(project: &Project, address: &str) -> String {
     project.write("known_hosts", &format!("[{address}]:{port} {public}"));
     let script = format!(
         "umask 077; echo '{private}' >/id; echo '{public}' >/keys; mkdir -p /run/sshd
-        exec /usr/sbin/sshd -D -h /id -f /dev/null -o AuthorizedKeysFile=/keys -o PasswordAuthentication=no \\
+        ssh-keygen -q -t ecdsa -N '' -f /unknown-key
+        exec /usr/sbin/sshd -D -h /id -h /unknown-key -f /dev/null -o AuthorizedKeysFile=/keys -o PasswordAuthentication=no \\
           -o ListenAddress={address}:{port} -o 'Subsystem=sftp internal-sftp'"
     );
     project.cleanup.container(&name);

@@ -35,6 +35,7 @@ pub const BACKUP: Syntax = In(&closed(&[
     key("pause", BOOLEAN).printed(Printed::Stated),
     key("options", Map(&NOT_EMPTY, &SCALAR)),
     key("keep", In(&KEEP)),
+    key("image", TEXT),
 ])
 .requires(&["repository", "password"]));
 
