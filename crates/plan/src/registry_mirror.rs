@@ -23,7 +23,7 @@ pub const NAME: &str = "hoist-registry-mirror";
 /// Where engines reach the mirror. Only root can bind a port below 1024, so no user of a host can
 /// take its place and serve other images.
 pub const ADDRESS: &str = "127.0.0.1:987";
-const CACHE_IMAGE: &str = "registry:2";
+const CACHE_IMAGE: &str = "registry:3";
 const LISTENER: &str = include_str!("../../../provision/registry-mirror/listener.cfg");
 const RELAY: &str = include_str!("../../../provision/registry-mirror/relay.cfg");
 const START_HAPROXY: &str =
@@ -37,6 +37,9 @@ pub fn services(upstream: &str) -> [ServicePlan; 3] {
         "REGISTRY_STORAGE_DELETE_ENABLED=true",
         "REGISTRY_LOG_LEVEL=warn",
         "REGISTRY_LOG_ACCESSLOG_DISABLED=true",
+        // By default, it serves profiles without a login, and tries to send traces.
+        "REGISTRY_HTTP_DEBUG_ADDR=",
+        "OTEL_TRACES_EXPORTER=none",
     ];
     let cache = models::TaskSpecContainerSpec {
         env: Some(settings.map(str::to_owned).to_vec()),

@@ -169,7 +169,7 @@ fn registry_gets_the_login(project: &Project) {
         "-eREGISTRY_AUTH_HTPASSWD_PATH=/passwords".to_owned(),
     ];
     let create = ["create", "--network=host", "--name", &name].into_iter();
-    let words = create.chain(variables.iter().map(String::as_str)).chain(["registry:2"]);
+    let words = create.chain(variables.iter().map(String::as_str)).chain(["registry:3"]);
     docker(project, &words.collect::<Vec<_>>());
     project.write("passwords", PASSWORD_FILE);
     docker(project, &["cp", "passwords", &format!("{name}:/passwords")]);
@@ -334,7 +334,7 @@ fn on_host(tag: &str, containerd: bool, more: impl Fn(&Project)) {
     let pool = crate::shared::one_engine::project(&format!("builder-{tag}"), &compose.to_string());
     pool.hoist(&["hosts", "up"]);
     let host = &pool.hosts()[0];
-    let mut save = docker_command(&["save", "busybox", "registry:2", "hoist-test-host:latest"]);
+    let mut save = docker_command(&["save", "busybox", "registry:3", "hoist-test-host:latest"]);
     let mut saving = save.stdout(Stdio::piped()).spawn().unwrap();
     let loaded = host.command(&["load"]).stdin(saving.stdout.take().unwrap()).output();
     assert!(saving.wait().unwrap().success() && loaded.unwrap().status.success());

@@ -103,7 +103,7 @@ fn pull_policies_follow_the_registry() {
         &project.name,
         "-e",
         &listen,
-        "registry:2",
+        "registry:3",
     ]);
     wait_for("the registry", Duration::from_secs(30), || get(&address, "/v2/"));
     project.hoist(&["-f", "build.yaml", "build", "--push"]);

@@ -55,7 +55,7 @@ impl Registry {
             "--network=host",
             &label,
             "--entrypoint=sh",
-            "registry:2",
+            "registry:3",
             "-c",
             &script,
         ]);
