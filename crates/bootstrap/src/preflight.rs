@@ -88,7 +88,7 @@ pub(super) fn check_firewall_backend(
     }
     Err(BootstrapError::Obstacle {
         host: host.name.clone(),
-        reason: format!("{place} sets the firewall backend `nftables`, with which Docker cannot join a Swarm cluster"),
+        reason: format!("{place} sets the firewall backend `nftables`, which Swarm supports only as an experiment"),
         hint: format!("{fix}, and run the same command again"),
     })
 }

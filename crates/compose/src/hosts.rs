@@ -185,7 +185,7 @@ fn daemon(docker: &Node, findings: &mut Findings) -> Option<serde_json::Map<Stri
     };
     if super::model::nftables_excludes_swarm(&settings) {
         findings.error_hint(
-            "an engine with `firewall-backend: nftables` cannot join a Swarm cluster",
+            "Swarm supports `firewall-backend: nftables` only as an experiment",
             &node.get("firewall-backend")?.place,
             "remove this key; the default, `iptables`, also works on systems with nftables",
         );
