@@ -164,6 +164,7 @@ pub const CASES: &[Case] = &[
     case("services.*.networks.*", "networks: [front]", "networks: [front, back]", "networks.back", BOTH),
     case("services.*.networks.*.aliases", "networks: {front: {aliases: [a]}}", "networks: {front: {aliases: [b]}}", "networks.front.aliases", BOTH),
     case("services.*.networks.*.driver_opts.*", "networks: {front: {driver_opts: {o: '1'}}}", "networks: {front: {driver_opts: {o: '2'}}}", "networks.front.driver_opts.o", BOTH),
+    case("services.*.networks.*.use_service_name_alias", "networks: {front: {aliases: [a]}}", "networks: {front: {aliases: [a], use_service_name_alias: false}}", "networks.front.aliases", BOTH),
     case("services.*.networks.*.gw_priority", "networks: {front: {gw_priority: 1}}", "networks: {front: {gw_priority: 2}}", "networks.front.gw_priority", CONTAINERS),
     case("services.*.networks.*.interface_name", "networks: {front: {interface_name: a}}", "networks: {front: {interface_name: b}}", "networks.front.interface_name", CONTAINERS),
     case("services.*.networks.*.ipv4_address", "networks: {front: {ipv4_address: 10.9.0.5}}", "networks: {front: {ipv4_address: 10.9.0.6}}", "networks.front.ipv4_address", CONTAINERS),
@@ -280,6 +281,10 @@ pub const NOT_IN_OBJECTS: &[(&str, &str)] = &[
     ("services.*.develop", "decides what `watch` does"),
     ("services.*.pull_policy", "decides whether an image is pulled"),
     ("services.*.pull_refresh_after", "decides whether an image is pulled"),
+    (
+        "services.*.umask",
+        "the simulated engines are too old; the tests of `container_spec` check the request",
+    ),
     (
         "services.*.x-ingress.tls",
         "`deploy` reads the certificate from files; tests/areas/ingress/changes.rs changes it",

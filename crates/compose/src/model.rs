@@ -206,8 +206,7 @@ pub struct Service {
     pub depends_on: IndexMap<String, Dependency>,
     /// The health check of the containers. `None`: that of the image.
     pub healthcheck: Option<Healthcheck>,
-    /// When the engine restarts a container. `None`: [`Deploy::restart_policy`] applies, if it is
-    /// set.
+    /// When the engine restarts a container, unless [`Deploy::restart_policy`] is set.
     pub restart: Option<Restart>,
     /// The signal that asks a container to stop, such as `SIGINT`. `None`: that of the image, or
     /// `SIGTERM`.
@@ -278,6 +277,8 @@ pub struct Service {
     pub sysctls: IndexMap<String, String>,
     /// Resource limits of the processes, by name without `RLIMIT_`, such as `nofile`.
     pub ulimits: IndexMap<String, Ulimit>,
+    /// The permissions that new files of the processes do not get. `None`: the default of the runtime.
+    pub umask: Option<u32>,
     /// Where the engine sends the output of the containers. `None`: the default of the engine.
     pub logging: Option<Logging>,
     /// From -1000 to 1000. The kernel kills processes with higher values first if memory runs out.

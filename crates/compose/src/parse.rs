@@ -9,7 +9,7 @@
 mod colons;
 mod decode;
 mod graph;
-mod scalar;
+pub(crate) mod scalar;
 mod syntax_error;
 mod tabs;
 mod tags;

@@ -195,7 +195,10 @@ pub(super) fn attachment(
 ) -> (String, Vec<String>) {
     let network = project.networks.get(key);
     let name = network.map_or_else(|| key.to_owned(), |network| network.name.clone());
-    let mut names = vec![service.name.clone()];
+    let mut names = Vec::new();
+    if !attachment.hides_service_name {
+        names.push(service.name.clone());
+    }
     for other in attachment.aliases.iter().chain(more) {
         if !names.contains(other) {
             names.push(other.clone());

@@ -8,6 +8,8 @@ use indexmap::IndexMap;
 pub struct ServiceNetwork {
     /// Host names of the service on this network, in addition to its own name.
     pub aliases: Vec<String>,
+    /// `use_service_name_alias: false`. The service does not answer to its own name on this network.
+    pub hides_service_name: bool,
     /// A fixed IPv4 address.
     pub ipv4_address: Option<String>,
     /// A fixed IPv6 address.

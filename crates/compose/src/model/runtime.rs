@@ -17,6 +17,7 @@ pub fn unsupported_by_swarm(service: &Service) -> impl Iterator<Item = &'static 
         (service.cgroup_parent.is_some(), "cgroup_parent"),
         (service.userns_mode.is_some(), "userns_mode"),
         (service.uts.is_some(), "uts"),
+        (service.umask.is_some(), "umask"),
         (service.cgroup.is_some(), "cgroup"),
         (service.container_runtime.is_some(), "runtime"),
         (!service.storage_opt.is_empty(), "storage_opt"),

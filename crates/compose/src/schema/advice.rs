@@ -140,10 +140,11 @@ pub fn mismatch(node: &Node, syntax: &'static Syntax, name: &str, above: &Ancest
         Value::Bool(false) if name == "`restart`" => Some("write `\"no\"`".to_owned()),
         Value::Integer(_) | Value::Float(_) | Value::Bool(_) | Value::Timestamp(_) => {
             let is_number = matches!(node.value, Value::Integer(_) | Value::Float(_));
+            let is_date = matches!(node.value, Value::Timestamp(_));
             match text(syntax).map(|scalar| (scalar.becomes, scalar.rule)) {
                 Some((TargetType::Duration, _)) if is_number => Some(format!("add a unit: `{written}s`")),
                 Some((TargetType::Bytes, _)) if is_number => Some(format!("add a unit: `{written}m`")),
-                Some((TargetType::Itself, ScalarRule::Nothing)) if !accepts(&Value::Bool(false)) => {
+                Some((TargetType::Itself, ScalarRule::Nothing)) if is_date || !accepts(&Value::Bool(false)) => {
                     Some(format!("put it in quotes: `\"{written}\"`"))
                 }
                 None if takes_list && !takes_map => Some(format!("write a list: `- {written}`")),

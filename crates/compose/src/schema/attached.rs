@@ -18,6 +18,7 @@ pub const SERVICE_NETWORK: Object = object(&[
     key("link_local_ips", TEXTS).by(Implementer::Placed),
     key("mac_address", TEXT).by(Implementer::Placed),
     key("priority", STRICT_WHOLE).containers("Swarm does not order the networks of a replica"),
+    key("use_service_name_alias", BOOLEAN).printed(Printed::Stated),
 ]);
 
 pub const EXTRA_HOSTS: Key = key(

@@ -64,6 +64,7 @@ pub fn scalar(node: &mut Node, scalar: &Scalar, name: &str, findings: &mut Findi
         TargetType::Duration => duration(&node.value),
         TargetType::Bytes => bytes(&node.value),
         TargetType::FileMode => file_mode(&node.value),
+        TargetType::Umask => umask(&node.value),
         TargetType::DeviceCount => device_count(&node.value),
     };
     match converted {
@@ -165,6 +166,14 @@ fn file_mode(value: &Value) -> Option<Value> {
         _ => return None,
     };
     (mode >= 0).then(|| Value::Text(format!("0{mode:o}")))
+}
+
+fn umask(value: &Value) -> Option<Value> {
+    let number = match value {
+        Value::Text(text) => whole(&crate::parse::scalar::resolve(None, text).ok()?),
+        other => whole(other),
+    };
+    number.map(Value::Integer)
 }
 
 fn device_count(value: &Value) -> Option<Value> {

@@ -70,8 +70,8 @@ pub const PRE_START: Object = object(&and_refused![
     dns_opt dns_search domainname entrypoint env_file extra_hosts gpus group_add hostname init ipc isolation
     label_file labels logging mac_address mem_limit mem_reservation mem_swappiness memswap_limit models network_mode
     networks oom_kill_disable oom_score_adj pid pids_limit platform pull_policy pull_refresh_after read_only runtime
-    secrets security_opt shm_size stop_grace_period stop_signal storage_opt sysctls tmpfs ulimits use_api_socket
-    userns_mode uts volumes volumes_from
+    secrets security_opt shm_size stop_grace_period stop_signal storage_opt sysctls tmpfs ulimits umask
+    use_api_socket userns_mode uts volumes volumes_from
 ]);
 
 pub const DEVELOP: Object = object(&[key("watch", List(&In(&WATCH)))]);

@@ -61,6 +61,8 @@ pub enum TargetType {
     FileMode,
     /// A whole number; `all` becomes -1.
     DeviceCount,
+    /// A whole number. In a string too, a leading `0` makes it octal.
+    Umask,
 }
 
 /// An additional restriction of a scalar in the schema.
@@ -119,6 +121,7 @@ impl Scalar {
             TargetType::Duration => "a duration such as `1m30s`",
             TargetType::Bytes => "a size such as `64m`",
             TargetType::FileMode => "octal digits such as `0440`",
+            TargetType::Umask => "an octal number such as `0022`",
             TargetType::DeviceCount => "`all` or a whole number",
             TargetType::Text => "a string or a whole number",
             TargetType::Itself => match (

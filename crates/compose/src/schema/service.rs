@@ -7,7 +7,7 @@ use super::limits::{BLKIO, CREDENTIAL_SPEC, DEVICE, LOGGING, ULIMITS};
 use super::scalar::{Scalar, ScalarKinds, ScalarRule, TargetType};
 use super::syntax::{
     ANY_BUT_EMPTY, BOOLEAN, BYTES, CPUS, DISTINCT_TEXTS, DURATION, INTEGER, LIST_OR_MAP, PLAIN, PLAIN_OR_ANY,
-    STRICT_BOOLEAN, TEXT, TEXT_OR_INTEGER, TEXT_OR_LIST, TEXTS, WHOLE, WHOLE_BYTES, choice, pattern,
+    STRICT_BOOLEAN, TEXT, TEXT_OR_INTEGER, TEXT_OR_LIST, TEXTS, UMASK, WHOLE, WHOLE_BYTES, choice, pattern,
 };
 use super::{build, deploy, ingress};
 use Printed::{Never, Stated};
@@ -112,6 +112,9 @@ const SERVICE_KEYS: &[Key] = &[
     key("tmpfs", TEXT_OR_LIST),
     key("tty", BOOLEAN.at_once()),
     key("ulimits", ULIMITS).loaded_as(Type::Ulimits),
+    key("umask", Optional(&UMASK.at_once()))
+        .printed(Stated)
+        .by(Implementer::Placed),
     key("use_api_socket", STRICT_BOOLEAN)
         .refused("Hoist does not pass your credentials to services; mount the Docker socket in `volumes`"),
     key("user", TEXT),

@@ -75,6 +75,7 @@ pub const TEXT_BYTES: Syntax = scalar(ScalarKinds::TEXT, TargetType::Bytes);
 /// A number of CPUs such as `0.5`, also in quotes.
 pub const CPUS: Syntax = scalar(ScalarKinds::NUMBER.or(ScalarKinds::TEXT), TargetType::Cpus);
 pub const FILE_MODE: Syntax = scalar(ScalarKinds::NUMBER.or(ScalarKinds::TEXT), TargetType::FileMode);
+pub const UMASK: Syntax = scalar(ScalarKinds::INTEGER.or(ScalarKinds::TEXT), TargetType::Umask);
 pub const DEVICE_COUNT: Syntax = scalar(ScalarKinds::INTEGER.or(ScalarKinds::TEXT), TargetType::DeviceCount);
 /// A string. A whole number becomes its digits.
 pub const TEXT_OR_INTEGER: Syntax = scalar(ScalarKinds::INTEGER.or(ScalarKinds::TEXT), TargetType::Text);

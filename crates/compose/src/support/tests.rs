@@ -21,7 +21,7 @@ fn paths_of(schema: &Value, definitions: &Value, path: &str, paths: &mut BTreeSe
         let name = reference.rsplit('/').next().unwrap_or_default();
         return paths_of(&definitions[name], definitions, path, paths);
     }
-    for alternative in ["oneOf", "anyOf"] {
+    for alternative in ["oneOf", "anyOf", "allOf"] {
         for schema in schema[alternative].as_array().into_iter().flatten() {
             paths_of(schema, definitions, path, paths);
         }
@@ -48,6 +48,14 @@ fn paths_of(schema: &Value, definitions: &Value, path: &str, paths: &mut BTreeSe
     }
 }
 
+/// Returns the path that an attribute of a job has in a service. The loader reads both alike.
+fn of_service(path: String) -> String {
+    match path.strip_prefix("jobs") {
+        Some(rest) => format!("services{rest}"),
+        None => path,
+    }
+}
+
 #[test]
 fn table_has_exactly_the_paths_of_the_specification() {
     let text = std::fs::read_to_string(SCHEMA).expect("a readable schema");
@@ -55,21 +63,19 @@ fn table_has_exactly_the_paths_of_the_specification() {
     let mut specified = BTreeSet::new();
     paths_of(&schema, &schema["definitions"], "", &mut specified);
     assert!(specified.len() > 400, "only {} paths", specified.len());
-    // The Compose schema only defines this as a mapping.
-    specified.insert("services.*.storage_opt.*".to_owned());
-    let is_own = |path: &String| path.split('.').any(|part| part.starts_with("x-") || part == "triggers");
-    // The schema is that of 5.5. Later ones give a hook the attributes of its service.
-    let is_of_service = |row: &SupportRow| {
-        let key = row.path.strip_prefix("services.*.pre_start[].");
-        matches!(row.support, Support::Refused(_))
-            && key.is_some_and(|key| specified.contains(&format!("services.*.{key}")))
+    let mut specified: BTreeSet<String> = specified.into_iter().map(of_service).collect();
+    let rows = table();
+    let is_refused_parent = |row: &SupportRow, path: &str| {
+        let rest = path.strip_prefix(&row.path);
+        row.path.starts_with("services.*.pre_start[].")
+            && matches!(row.support, Support::Refused(_))
+            && rest.is_some_and(|rest| rest.starts_with(['.', '[']))
     };
-    let listed: BTreeSet<String> = table()
-        .into_iter()
-        .filter(|row| !is_of_service(row))
-        .map(|row| row.path)
-        .filter(|path| !is_own(path))
-        .collect();
+    // The table ends at the refused attributes of a hook.
+    specified.retain(|path| !rows.iter().any(|row| is_refused_parent(row, path)));
+    let is_own = |path: &String| path.split('.').any(|part| part.starts_with("x-"));
+    let listed = rows.iter().map(|row| of_service(row.path.clone()));
+    let listed: BTreeSet<String> = listed.filter(|path| !is_own(path)).collect();
     let missing: Vec<_> = specified.difference(&listed).collect();
     let unknown: Vec<_> = listed.difference(&specified).collect();
     assert!(missing.is_empty(), "not in the table: {missing:#?}");

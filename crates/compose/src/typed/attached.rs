@@ -1,6 +1,6 @@
 //! Reads the attachments of a service: networks, links and volumes of other services.
 
-use super::read::{entries, list, number, text, text_map, texts};
+use super::read::{entries, list, number, optional_flag, text, text_map, texts};
 use crate::findings::Findings;
 use crate::model::{Link, ServiceNetwork, VolumesFrom, VolumesSource};
 use crate::tree::Node;
@@ -8,6 +8,7 @@ use crate::tree::Node;
 pub fn network(node: &Node, findings: &mut Findings) -> ServiceNetwork {
     ServiceNetwork {
         aliases: texts(node, "aliases"),
+        hides_service_name: optional_flag(node, "use_service_name_alias") == Some(false),
         ipv4_address: text(node, "ipv4_address"),
         ipv6_address: text(node, "ipv6_address"),
         link_local_ips: texts(node, "link_local_ips"),

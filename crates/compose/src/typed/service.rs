@@ -123,6 +123,7 @@ pub fn service(name: &str, node: &Node, base: &Base<'_>, findings: &mut Findings
             driver: text(logging, "driver"),
             options: text_map(logging, "options"),
         }),
+        umask: whole(node, "umask", 0, 0o777, findings),
         oom_score_adj: whole(node, "oom_score_adj", -1000, 1000, findings),
         deploy: deploy::deploy(node, findings),
         profiles: texts(node, "profiles"),

@@ -12,7 +12,7 @@ use hoist_compose::{plain_yaml, print};
 const OF_SERVICE: &str = "
     image|platform|pull_policy|profiles|container_name|hostname|domainname|user|group_add|working_dir|init|tty|stdin_open
     read_only|privileged|cap_add|cap_drop|restart|scale|runtime|stop_signal|stop_grace_period|network_mode|pid|ipc|uts
-    dns|dns_search|expose|tmpfs|shm_size|cpus|mem_limit|mem_reservation|pids_limit|volumes_from|links
+    dns|dns_search|expose|tmpfs|shm_size|cpus|mem_limit|mem_reservation|pids_limit|umask|volumes_from|links
     x-runtime|x-timeout|x-timezone|x-catch-up
     build.dockerfile|target|platforms
     configs|secrets.source|target|uid|gid|mode
@@ -27,7 +27,7 @@ const OF_SERVICE: &str = "
     environment.*
     healthcheck.interval|timeout|retries|start_period|start_interval|disable
     logging.driver
-    networks.*.aliases|ipv4_address|ipv6_address
+    networks.*.aliases|ipv4_address|ipv6_address|use_service_name_alias
     ports.mode|host_ip|target|published|protocol
     triggers.manual|schedule
     triggers.schedule.cron|timezone|concurrency|missed_fires

@@ -97,7 +97,7 @@ const RULES: &[FieldRule] = &[
     items("HostConfig.PortBindings", "ports", port, PORT),
     value(
         "HostConfig.RestartPolicy.Name",
-        "restart|deploy.restart_policy.condition",
+        "deploy.restart_policy.condition|restart",
     )
     .or(&["\"no\"", "\"\""]),
     value(
@@ -130,6 +130,7 @@ const RULES: &[FieldRule] = &[
     set("HostConfig.SecurityOpt", "security_opt").assigned(),
     entries("HostConfig.StorageOpt", "storage_opt"),
     value("HostConfig.UTSMode", "uts"),
+    value("HostConfig.Umask", "umask").unit(FieldUnit::Mode),
     value("HostConfig.UsernsMode", "userns_mode"),
     value("HostConfig.ShmSize", "shm_size")
         .unit(FieldUnit::Bytes)

@@ -213,6 +213,7 @@ fn host_config(
         pid_mode: service.pid.clone(),
         ipc_mode: service.ipc.clone(),
         userns_mode: service.userns_mode.clone(),
+        umask: service.umask,
         uts_mode: service.uts.clone(),
         cgroupns_mode: service.cgroup.as_deref().and_then(|mode| mode.parse().ok()),
         runtime: service.container_runtime.clone(),
@@ -257,11 +258,11 @@ fn restart_policy(service: &Service, must_be: Readiness) -> models::RestartPolic
         _ => name,
     };
     let (name, attempts) = match (service.restart, &service.deploy.restart_policy) {
-        (Some(Restart::No), _) | (None, None) => (Name::NO, None),
-        (Some(Restart::Always), _) => (always(Name::ALWAYS), None),
-        (Some(Restart::UnlessStopped), _) => (always(Name::UNLESS_STOPPED), None),
-        (Some(Restart::OnFailure { attempts }), _) => (Name::ON_FAILURE, attempts),
-        (None, Some(policy)) => match policy.condition {
+        (Some(Restart::No) | None, None) => (Name::NO, None),
+        (Some(Restart::Always), None) => (always(Name::ALWAYS), None),
+        (Some(Restart::UnlessStopped), None) => (always(Name::UNLESS_STOPPED), None),
+        (Some(Restart::OnFailure { attempts }), None) => (Name::ON_FAILURE, attempts),
+        (_, Some(policy)) => match policy.condition {
             Some(hoist_compose::model::RestartCondition::None) => (Name::NO, None),
             Some(hoist_compose::model::RestartCondition::OnFailure) => (Name::ON_FAILURE, policy.max_attempts),
             Some(hoist_compose::model::RestartCondition::Any) | None => match must_be {

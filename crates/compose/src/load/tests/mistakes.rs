@@ -198,6 +198,10 @@ fn values_of_the_wrong_type_get_the_correct_form() {
             "4:15 the volume `src` is not defined [write `./src` for a folder, or define a volume under the top-level `volumes:`]",
         ),
         (
+            "environment: {SINCE: 2026-05-04}",
+            "4:26 `SINCE` must be a string, a number or a boolean, not a timestamp [put it in quotes: `\"2026-05-04\"`]",
+        ),
+        (
             "user: 1000",
             "4:11 `user` must be a string, not a whole number [put it in quotes: `\"1000\"`]",
         ),

@@ -121,6 +121,7 @@ services:
         link_local_ips: [169.254.1.1]
         mac_address: 02:42:ac:11:00:05
         priority: 2
+        use_service_name_alias: false
     oom_kill_disable: true
     oom_score_adj: 100
     pid: host
@@ -143,6 +144,7 @@ services:
     tmpfs: [/run]
     tty: true
     ulimits: {nofile: {soft: 10, hard: 20}}
+    umask: 0o27
     user: web
     userns_mode: host
     uts: host

@@ -76,6 +76,9 @@ fn container_only_attributes() -> Vec<(&'static str, &'static str, Value)> {
         ),
         ("cgroup: private", host("CgroupnsMode"), json!("private")),
         ("cgroup_parent: m-executor", host("CgroupParent"), json!("m-executor")),
+        ("umask: 0027", host("Umask"), json!(0o27)),
+        ("umask: '${UNSET:-077}'", host("Umask"), json!(0o77)),
+        ("umask: 0", host("Umask"), json!(0)),
         ("cpu_period: 50000", host("CpuPeriod"), json!(50_000)),
         ("cpu_quota: 25000", host("CpuQuota"), json!(25_000)),
         ("cpu_rt_period: 1000000", host("CpuRealtimePeriod"), json!(1_000_000)),
@@ -183,6 +186,16 @@ fn both() -> Vec<(&'static str, &'static str, Value)> {
             "networks: {default: {driver_opts: {com.example.speed: 10}}}",
             "/NetworkingConfig/EndpointsConfig/app_default/DriverOpts",
             json!({"com.example.speed": "10"}),
+        ),
+        (
+            "restart: always, deploy: {restart_policy: {condition: on-failure, max_attempts: 2}}",
+            "/HostConfig/RestartPolicy",
+            json!({"Name": "on-failure", "MaximumRetryCount": 2}),
+        ),
+        (
+            "networks: {default: {use_service_name_alias: false, aliases: [other]}}",
+            "/NetworkingConfig/EndpointsConfig/app_default/Aliases",
+            json!(["other"]),
         ),
         (
             "links: ['db:database']",

@@ -273,6 +273,15 @@ pub const SERVICE_ATTRIBUTES: &[NewerAttribute] = &[
         otherwise: "do not pass them to the runtime",
     },
     NewerAttribute {
+        attribute: "services.*.umask",
+        values: "",
+        uses: |_, service| of_service(service, "umask", service.umask.is_some()),
+        containers: api(56, Release(29, 8, 0), "v1.56 API changes"),
+        services: None,
+        consequence: OldEngineEffect::Refused,
+        otherwise: "use the default of the runtime",
+    },
+    NewerAttribute {
         attribute: "services.*.oom_score_adj",
         values: "",
         uses: |_, service| of_service(service, "oom_score_adj", service.oom_score_adj.is_some()),
