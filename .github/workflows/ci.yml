@@ -22,7 +22,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: rustup toolchain install stable --profile minimal --component clippy,rustfmt
       - uses: actions/setup-node@v7
         with: {node-version: 26}
@@ -34,12 +34,12 @@ jobs:
     outputs:
       runs: ${{ steps.runs.outputs.runs }}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         # The area `earlier` builds released commits.
         with: {fetch-depth: 0, persist-credentials: false}
       - run: rustup toolchain install stable --profile minimal
       - run: sudo --preserve-env=PATH,HOME setup/runner/prebuilt "$RUNNER_TEMP/built.tar.zst"
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: built, path: '${{ runner.temp }}/built.tar.zst', compression-level: 0, retention-days: 1}
       - id: runs
         env:
@@ -56,7 +56,7 @@ jobs:
     # `platforms` and `earlier` first build further programs.
     timeout-minutes: 120
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with: {name: built, path: '${{ runner.temp }}'}
       - run: rustup toolchain install stable --profile minimal
       - run: sudo tar --extract --absolute-names --file "$RUNNER_TEMP/built.tar.zst"
@@ -69,7 +69,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: rustup toolchain install stable --profile minimal
       - name: Download Docker's newest release
         run: |
@@ -85,7 +85,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         # Cargo cannot fetch from a shallow clone.
         with: {fetch-depth: 0}
       - run: rustup toolchain install stable --profile minimal
@@ -96,7 +96,7 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 90
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - run: rustup toolchain install stable --profile minimal
       - run: brew install shellcheck
       - run: make build

@@ -17,7 +17,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
       - name: Compare the tag with the version in Cargo.toml
         run: |
           version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml)
@@ -31,7 +31,7 @@ jobs:
           rustup toolchain install "$rust" --profile minimal
           rustup override set "$rust"
       - run: make dist
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: dist-${{ matrix.runner }}
           path: target/dist/hoist*
@@ -47,8 +47,8 @@ jobs:
       contents: write
       id-token: write
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/download-artifact@v4
+      - uses: actions/checkout@v7
+      - uses: actions/download-artifact@v8
         with:
           pattern: dist-*
           merge-multiple: true
@@ -57,7 +57,7 @@ jobs:
           sed "s|^published=$|&$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/releases|" ../install.sh >install.sh
           sha256sum hoist* install.sh >SHA256SUMS
         working-directory: dist
-      - uses: actions/attest-build-provenance@v3
+      - uses: actions/attest-build-provenance@v4
         with:
           subject-path: dist/*
       - name: Publish the files with the changes of this version

@@ -98,15 +98,19 @@ pub async fn run(mut arguments: Arguments) -> u8 {
     let mut environment = settings::Environment::of_this_process();
     environment.variables.extend(arguments.docker_variables);
     // Compose files must not be able to read it.
-    let secret = environment
-        .variables
-        .remove(credentials::VARIABLE)
-        .filter(|value| !value.is_empty());
+    let mut secret = environment.variables.remove(credentials::VARIABLE);
+    let has_empty_secret = secret.take_if(|value| value.is_empty()).is_some();
     let variables = discovery::own_variables(&Settings::resolve(&arguments.global, environment.clone()));
     let completed = arguments.global.complete(&variables);
     let mut settings = Settings::resolve(&arguments.global, environment);
     let output = settings.output();
     output.release_on_panic();
+    if has_empty_secret {
+        output.warning(
+            "`HOIST_CREDENTIALS` is empty, so Hoist uses the keys of this machine",
+            Some("check that the job may read that secret; those of forks and of Dependabot may not"),
+        );
+    }
     #[cfg(debug_assertions)]
     panic::on_request().await;
     let started = completed.and_then(|()| {

@@ -65,5 +65,7 @@ fn credentials_are_checked_hidden_and_removed() {
         .fails(2, &["is for pool `shop`", "add `name: shop`"]);
     let cut = project.run_with(&[("HOIST_CREDENTIALS", "hoist1.H4sIsecret")], &["up"]);
     assert!(!cut.fails(2, &["incomplete or damaged"]).output().contains("secret"));
+    let empty = project.run_with(&[("HOIST_CREDENTIALS", "")], &["config"]);
+    assert!(empty.stderr.contains("`HOIST_CREDENTIALS` is empty"), "{empty}");
     assert_eq!(std::fs::read_dir(project.path("../run")).unwrap().count(), 0);
 }
