@@ -20,7 +20,8 @@ pub fn steps(leaderless: &LeaderlessCluster) -> String {
             let leave = leave
                 .iter()
                 .map(|host| format!("{host}: leave the former cluster and keep its volumes"));
-            let anew = "create a new cluster: no host has the state of the former one".to_owned();
+            let anew =
+                "create a new cluster, with an empty history: no host has the state of the former one".to_owned();
             leave.chain([anew]).collect()
         }
     };

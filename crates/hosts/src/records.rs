@@ -33,6 +33,15 @@ impl Records {
         serde_json::from_slice(&std::fs::read(self.file(key)).ok()?).ok()
     }
 
+    /// Describes a resource that has no valid record. Names the record's file if that exists, but cannot be read.
+    pub fn describe_unrecorded<T: DeserializeOwned>(&self, key: &str, resource: String) -> String {
+        let file = self.file(key);
+        if file.exists() && self.get::<T>(key).is_none() {
+            return format!("{resource} (its record {} is damaged)", file.display());
+        }
+        resource
+    }
+
     pub fn put(&self, key: &str, record: &impl Serialize) -> io::Result<()> {
         hoist_base::private_file::write(&self.file(key), serde_json::to_vec_pretty(record)?)
     }
@@ -58,5 +67,25 @@ pub fn unless_missing(removed: io::Result<()>) -> io::Result<()> {
     match removed {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn damaged_record_is_named() {
+        let state = tempfile::tempdir().unwrap();
+        let records = Records::new(state.path(), "shop", crate::ProviderKind::Local);
+        let describe = || records.describe_unrecorded::<String>("id", "network `a`".to_owned());
+        assert_eq!(describe(), "network `a`");
+        records.put("id", &"name").unwrap();
+        std::fs::write(records.file("id"), "").unwrap();
+        let file = records.file("id");
+        assert_eq!(
+            describe(),
+            format!("network `a` (its record {} is damaged)", file.display())
+        );
     }
 }

@@ -412,6 +412,13 @@ fn host_that_fails_in_the_last_examination_is_no_note() {
 }
 
 #[test]
+fn damaged_ca_key_is_reported() {
+    let mut examined = healthy();
+    examined.damaged_ca_key = Some("ca-key.pem".into());
+    assert_eq!(named(&diagnose(&examined)), ["warning certificate this machine"]);
+}
+
+#[test]
 fn nothing_is_restarted_while_a_port_is_blocked() {
     let mut examined = with_stale_address("b", [10, 0, 1, 99]);
     lose_datagrams(&mut examined, "b", |one| one.port == 7946);

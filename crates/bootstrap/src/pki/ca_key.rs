@@ -2,12 +2,13 @@
 
 use std::io::Write;
 use std::num::NonZeroU32;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use aws_lc_rs::pbkdf2;
+use rcgen::KeyPair;
 use serde::{Deserialize, Serialize};
 
 use super::TrustError;
@@ -60,6 +61,14 @@ impl StoredKey {
         });
         stored.filter(|stored| stored.public_key == ca.key)
     }
+}
+
+/// Returns the file that should have a key and has none. That of a former CA is not damaged.
+pub(super) fn damaged_file(folder: &Path) -> Option<PathBuf> {
+    let has_key =
+        |content: String| serde_json::from_str::<StoredKey>(&content).is_ok() || KeyPair::from_pem(&content).is_ok();
+    let mut files = [ENCRYPTED, PLAIN].into_iter().map(|name| folder.join(name));
+    files.find(|path| path.exists() && !std::fs::read_to_string(path).is_ok_and(has_key))
 }
 
 /// Replaces the former key with the one of [`CaAccess::prepare`], if that belongs to this CA.

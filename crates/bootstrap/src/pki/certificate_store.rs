@@ -186,6 +186,11 @@ impl CertificateStore {
         (self.trust()?).map_or(Ok(()), |trust| self.signing_ca(trust.record()).map(drop))
     }
 
+    /// Returns the file of the CA key if this machine has one, but that has lost its content.
+    pub fn damaged_ca_key(&self) -> Option<PathBuf> {
+        ca_key::damaged_file(&self.folder)
+    }
+
     /// Returns the current CA of `record` with its key, which is decrypted if necessary.
     pub(crate) fn signing_ca(&self, record: &TrustRecord) -> Result<CertificateAuthority, TrustError> {
         let (generation, ca) = (record.ca.number, &record.ca.certificate);

@@ -223,6 +223,17 @@ fn expired_ca_is_named_and_can_be_replaced() {
 }
 
 #[test]
+fn empty_ca_key_is_damaged_and_a_missing_one_is_not() {
+    let ann = TestOperator::with_pool();
+    let file = ann.store().folder().join("ca-key.pem");
+    assert_eq!(ann.store().damaged_ca_key(), None);
+    fs::write(&file, "").unwrap();
+    assert_eq!(ann.store().damaged_ca_key(), Some(file.clone()));
+    fs::remove_file(&file).unwrap();
+    assert_eq!(ann.store().damaged_ca_key(), None);
+}
+
+#[test]
 fn encrypted_key_is_needed_only_to_sign() {
     let ann = TestOperator::with_pool();
     let is_plain = || ann.store().folder().join("ca-key.pem").exists();

@@ -150,6 +150,9 @@ pub fn recover<'a>(
                         source,
                     })
                 })?;
+                let lost =
+                    "no host has the state of the former cluster, so the history is lost; volumes keep their data";
+                operator.events.warn(lost);
             }
         }
         // The final message is about the services, because the recovery is already reported.

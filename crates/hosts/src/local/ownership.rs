@@ -80,7 +80,11 @@ impl LocalProvider {
             }
             if !is_recorded && is_complete(&found) {
                 if !self.adopt {
-                    resources.push(format!("container `{}`", found.name));
+                    let container = format!("container `{}`", found.name);
+                    resources.push(
+                        self.records(pool)
+                            .describe_unrecorded::<HostRecord>(&found.id, container),
+                    );
                     continue;
                 }
                 self.change_records(pool, |records| records.put(&found.id, &claimed))?;
@@ -113,9 +117,13 @@ impl LocalProvider {
         if self.adopt {
             return self.change_records(pool, |records| records.put(&network.record, &network.name));
         }
+        let resource = format!("network `{}`", network.name);
         Err(HostError::Unrecorded {
             pool: pool.to_owned(),
-            resources: vec![format!("network `{}`", network.name)],
+            resources: vec![
+                self.records(pool)
+                    .describe_unrecorded::<String>(&network.record, resource),
+            ],
         })
     }
 }

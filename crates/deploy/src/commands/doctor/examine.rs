@@ -82,6 +82,7 @@ pub(super) async fn examine(
         now: pki::now(),
         refusal: refusal.map(|error| (error.to_string(), error.hint().to_owned())),
         ca_expires: known.map(|known| known.record().ca.certificate.expires),
+        damaged_ca_key: survey.certificate_store.damaged_ca_key(),
         hosts,
         missing_hosts: survey.difference.create.iter().map(|host| host.name.clone()).collect(),
         cluster,

@@ -20,6 +20,8 @@ pub struct Examination {
     pub refusal: Option<(String, String)>,
     /// Unix time at which the pool's CA expires, if the pool uses TLS.
     pub ca_expires: Option<i64>,
+    /// The file of the CA key on this machine, if it is damaged.
+    pub damaged_ca_key: Option<std::path::PathBuf>,
     pub hosts: Vec<ExaminedHost>,
     /// The names of the hosts that the file has, and their provider does not.
     pub missing_hosts: Vec<String>,

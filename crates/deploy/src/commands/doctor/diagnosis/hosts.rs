@@ -1,5 +1,7 @@
 //! Checks each host by itself: its engine, certificates, clock, disks, memory and automatic reboots.
 
+use std::path::Path;
+
 use super::examination::{Examination, ExaminedHost, FileSystem, HostHealth};
 use super::{Check, Finding, Severity, on_host, some_of, word};
 use hoist_engine::quorum::QuorumAnswer;
@@ -14,6 +16,17 @@ const CLOCK_TOLERANCE: f64 = 2.0;
 /// From this difference on, new certificates of the cluster or tokens of services are refused.
 const CLOCK_LIMIT: f64 = 300.0;
 
+fn damaged_ca_key(file: &Path) -> Finding {
+    let cause = format!(
+        "the CA key {} is damaged, so this machine cannot renew certificates; restore that file from a backup or from \
+         another holder, or else replace the CA",
+        file.display()
+    );
+    let command = "hoist pki rotate --ca --adopt";
+    // An error would keep `--fix` from restarting anything.
+    Finding::new(Severity::Warning, Check::Certificate, "this machine", cause, command)
+}
+
 pub(super) fn check(examined: &Examination) -> Vec<Finding> {
     let mut findings = clocks(examined);
     let wrong_clocks = findings.iter().filter(|clock| clock.severity == Severity::Error);
@@ -26,6 +39,7 @@ pub(super) fn check(examined: &Examination) -> Vec<Finding> {
         let finding = Finding::new(Severity::Error, Check::Certificate, subject, cause, command);
         findings.push(finding);
     }
+    findings.extend(examined.damaged_ca_key.as_deref().map(damaged_ca_key));
     let rotate = "hoist pki rotate --ca";
     let ca = |expires| expiry("pool", "the CA", expires, examined.now, WARN_BEFORE, rotate);
     findings.extend(examined.ca_expires.and_then(ca));
