@@ -206,7 +206,7 @@ pub struct Service {
     pub depends_on: IndexMap<String, Dependency>,
     /// The health check of the containers. `None`: that of the image.
     pub healthcheck: Option<Healthcheck>,
-    /// When the engine restarts a container, unless [`Deploy::restart_policy`] is set.
+    /// When the engine restarts a container, unless [`Deploy::restart_policy`] has a condition.
     pub restart: Option<Restart>,
     /// The signal that asks a container to stop, such as `SIGINT`. `None`: that of the image, or
     /// `SIGTERM`.

@@ -257,7 +257,10 @@ fn restart_policy(service: &Service, must_be: Readiness) -> models::RestartPolic
         Readiness::Completed => Name::ON_FAILURE,
         _ => name,
     };
-    let (name, attempts) = match (service.restart, &service.deploy.restart_policy) {
+    // A policy without a condition must not restart a container with `restart: "no"`.
+    let policy = service.deploy.restart_policy.as_ref();
+    let policy = policy.filter(|policy| policy.condition.is_some() || service.restart.is_none());
+    let (name, attempts) = match (service.restart, policy) {
         (Some(Restart::No) | None, None) => (Name::NO, None),
         (Some(Restart::Always), None) => (always(Name::ALWAYS), None),
         (Some(Restart::UnlessStopped), None) => (always(Name::UNLESS_STOPPED), None),

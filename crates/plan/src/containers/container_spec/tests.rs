@@ -198,6 +198,11 @@ fn both() -> Vec<(&'static str, &'static str, Value)> {
             json!(["other"]),
         ),
         (
+            "restart: 'no', deploy: {restart_policy: {delay: 5s}}",
+            "/HostConfig/RestartPolicy/Name",
+            json!("no"),
+        ),
+        (
             "links: ['db:database']",
             "/NetworkingConfig/EndpointsConfig/app_default/Links",
             json!(["db:database", "db:db-1", "db:app-db-1"]),
