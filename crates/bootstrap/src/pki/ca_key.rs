@@ -63,7 +63,7 @@ impl StoredKey {
     }
 }
 
-/// Returns the file that should have a key and has none. That of a former CA is not damaged.
+/// Returns a key file that exists but contains no key. The key of a former CA does not count as damage.
 pub(super) fn damaged_file(folder: &Path) -> Option<PathBuf> {
     let has_key =
         |content: String| serde_json::from_str::<StoredKey>(&content).is_ok() || KeyPair::from_pem(&content).is_ok();

@@ -186,7 +186,7 @@ impl CertificateStore {
         (self.trust()?).map_or(Ok(()), |trust| self.signing_ca(trust.record()).map(drop))
     }
 
-    /// Returns the file of the CA key if this machine has one, but that has lost its content.
+    /// Returns the file of the CA key if it exists but contains no key.
     pub fn damaged_ca_key(&self) -> Option<PathBuf> {
         ca_key::damaged_file(&self.folder)
     }
