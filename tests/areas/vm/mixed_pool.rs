@@ -4,6 +4,7 @@
 
 mod host_faults;
 mod host_settings;
+mod names;
 mod requests;
 mod updates;
 
@@ -24,6 +25,9 @@ const PARTS: &[Part<Pool>] = &[
     ("firewall", host_settings::firewall_admits_only_allowed_addresses),
     ("limits", host_settings::limits_are_set_in_control_groups),
     ("clients", requests::only_routes_pass_on_the_client_address),
+    ("idle", names::idle_connection_outlasts_ipvs),
+    ("own-name", names::service_listens_on_its_own_name),
+    ("modes", names::names_resolve_after_a_change_of_mode),
     ("rolling", requests::rolling_updates_under_load),
     ("crash", requests::routes_hide_a_crashed_replica),
     ("backends", host_faults::wrong_backends_are_named_and_healed),

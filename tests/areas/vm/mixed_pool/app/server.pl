@@ -5,7 +5,8 @@
 #   others    the name of the replica
 #
 # At the stop signal, it exits at once. With the variable DRAINS, it answers for three more seconds
-# and tells its clients to close their connections.
+# and tells its clients to close their connections. LISTEN names the host on which it listens, and
+# KEEPALIVE turns on the keepalives of TCP.
 use strict;
 use IO::Select;
 use IO::Socket::INET;
@@ -14,7 +15,8 @@ my $exit_at;
 $SIG{PIPE} = 'IGNORE';
 $SIG{TERM} = sub { $ENV{DRAINS} ? $exit_at = time + 4 : exit };
 sleep 2;
-my $listener = IO::Socket::INET->new(LocalPort => 80, Listen => 128) or die "cannot listen: $!\n";
+my $listener = IO::Socket::INET->new(LocalAddr => $ENV{LISTEN}, LocalPort => 80, Listen => 128) or die "cannot listen: $@\n";
+$listener->sockopt(SO_KEEPALIVE, 1) if $ENV{KEEPALIVE};
 my $sockets = IO::Select->new($listener);
 
 # Returns whether the connection stays open.
