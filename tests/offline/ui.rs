@@ -126,6 +126,16 @@ fn only_the_token_of_this_start_admits() {
 }
 
 #[test]
+fn page_needs_no_second_request_for_its_script() {
+    let ui = Ui::start(&["--no-open"]);
+    let page = ui.send("GET", &format!("{}overview", ui.base), &ui.cookie, "");
+    assert!(
+        page.contains("new EventSource(") && !page.contains("<script src"),
+        "{page}"
+    );
+}
+
+#[test]
 fn other_hosts_and_origins_are_refused() {
     let ui = Ui::start(&["--no-open"]);
     let other = format!("Host: {}", ui.host.replace("127.0.0.1", "other.test"));

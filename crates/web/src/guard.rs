@@ -4,7 +4,7 @@
 //! the pages are below a random path, and other servers on this machine never get the cookie.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use axum::extract::{Request, State};
@@ -12,12 +12,14 @@ use axum::http::{HeaderValue, Method, StatusCode, header};
 use axum::middleware::Next;
 use axum::response::{Html, IntoResponse, Response};
 
-const HEADERS: [(&str, &str); 6] = [
-    (
-        "content-security-policy",
-        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; \
+static POLICY: LazyLock<String> = LazyLock::new(|| {
+    format!(
+        "default-src 'none'; script-src {}; style-src 'self'; img-src 'self'; connect-src 'self'; \
          form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
-    ),
+        *crate::script::SOURCE
+    )
+});
+const HEADERS: [(&str, &str); 5] = [
     ("x-content-type-options", "nosniff"),
     // With `no-referrer`, forms would send no origin.
     ("referrer-policy", "same-origin"),
@@ -100,7 +102,10 @@ pub(crate) async fn check(State(guard): State<Arc<Guard>>, request: Request, nex
         Some(answer) => answer,
         None => next.run(request).await,
     };
-    for (name, value) in HEADERS {
+    for (name, value) in HEADERS
+        .into_iter()
+        .chain([("content-security-policy", POLICY.as_str())])
+    {
         response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
     response

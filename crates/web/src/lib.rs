@@ -13,6 +13,7 @@ mod drawings;
 mod feed;
 mod guard;
 mod pages;
+mod script;
 mod server;
 mod traffic;
 mod view;

@@ -15,20 +15,15 @@ use serde_json::json;
 
 use crate::board::{Activity, Board, Topic};
 use crate::guard::{self, Guard};
-use crate::{Action, Page, render};
+use crate::{Action, Page, render, script};
 
 /// The pause between two events of a tab.
 const PAUSE: Duration = Duration::from_millis(400);
-const ASSETS: [(&str, &str, &str); 3] = [
+const ASSETS: [(&str, &str, &str); 2] = [
     (
         "style.css",
         "text/css; charset=utf-8",
         include_str!("../assets/style.css"),
-    ),
-    (
-        "live.js",
-        "text/javascript; charset=utf-8",
-        include_str!("../assets/live.js"),
     ),
     ("icon.svg", "image/svg+xml", include_str!("../assets/icon.svg")),
 ];
@@ -61,7 +56,7 @@ async fn page(
     }
     let html = render(&board, &find(&name, fields)?)
         .map_err(|error| (StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
-    Ok(Html(html).into_response())
+    Ok(Html(script::add_to(&html)).into_response())
 }
 
 /// Each event has the page if it has changed, and the new lines of its log. A tab that gets no event
