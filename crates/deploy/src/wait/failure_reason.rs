@@ -67,7 +67,7 @@ async fn reached_rate_limit(context: &StepContext, task: &ObservedTask) -> Optio
     let image = Some(ImageName::parse(blocked::missing_image(task)?)).filter(|image| !image.is_id())?;
     let engine = context.engine_of_task(task).await?;
     let credentials = context.credentials.for_image(&image).await;
-    match tokio::time::timeout(REGISTRY_LIMIT, engine.registry_digest(&image, &credentials)).await {
+    match tokio::time::timeout(REGISTRY_LIMIT, engine.check_registry(&image, &credentials)).await {
         Ok(Err(EngineError::Image { reason, .. })) if rate_limit::is_reported(&reason) => Some(reason),
         _ => None,
     }

@@ -61,7 +61,7 @@ impl std::fmt::Debug for ImageSettings {
 }
 
 /// Returns `OS/ARCHITECTURE`. Attestations in an image index have the platform `unknown/unknown`.
-fn platform(os: Option<String>, architecture: Option<String>) -> Option<String> {
+pub(super) fn platform(os: Option<String>, architecture: Option<String>) -> Option<String> {
     let known = |part: Option<String>| part.filter(|part| !part.is_empty() && part != "unknown");
     Some(format!("{}/{}", known(os)?, known(architecture)?))
 }
@@ -117,25 +117,6 @@ impl Engine {
             .filter(|manifest| manifest["Kind"] == "image" && manifest["Available"] == true)
             .cloned()
             .collect())
-    }
-
-    /// Returns the platforms of an image in its registry. Pulls nothing.
-    pub async fn registry_properties(
-        &self,
-        name: &ImageName,
-        credentials: &Credentials,
-    ) -> Result<ImageProperties, EngineError> {
-        let found = self
-            .docker
-            .inspect_registry_image(name.as_str(), credentials.for_image(name));
-        let listed = found.await.map_err(self.failed("query the registry"))?.platforms;
-        Ok(ImageProperties {
-            platforms: listed
-                .into_iter()
-                .filter_map(|one| platform(one.os, one.architecture))
-                .collect(),
-            size: None,
-        })
     }
 
     /// Returns the image with this name or id; `None` if the engine does not have it. Accepts
@@ -265,51 +246,6 @@ impl Engine {
             progress(message.status.unwrap_or_default());
         }
         Ok(())
-    }
-
-    /// Returns the current digest of an image in its registry. The engine asks the registry but
-    /// pulls nothing.
-    pub async fn registry_digest(&self, name: &ImageName, credentials: &Credentials) -> Result<String, EngineError> {
-        let cannot = |reason: String| EngineError::Image {
-            engine: self.name.clone(),
-            image: name.to_string(),
-            reason: rate_limit::explain(name, reason),
-        };
-        let found = self
-            .docker
-            .inspect_registry_image(name.as_str(), credentials.for_image(name))
-            .await
-            .map_err(|error| match self.failed("query the registry")(error) {
-                EngineError::Call { message, .. } => cannot(message),
-                other => other,
-            })?;
-        found
-            .descriptor
-            .digest
-            .ok_or_else(|| cannot("the registry returned no digest".into()))
-    }
-
-    /// Returns whether the registry has this image. The engine asks the registry but pulls nothing.
-    ///
-    /// # Errors
-    ///
-    /// The registry does not answer, or denies access to a repository that may be private.
-    pub async fn registry_has(&self, name: &ImageName, credentials: &Credentials) -> Result<bool, EngineError> {
-        let found = self
-            .docker
-            .inspect_registry_image(name.as_str(), credentials.for_image(name));
-        // Docker Hub denies access to repositories that do not exist. None is private among those
-        // without a user's name.
-        let is_public = name.repository().is_some_and(|repository| !repository.contains('/'));
-        match found.await.map_err(self.failed("query the registry")) {
-            Ok(_) => Ok(true),
-            Err(error) if error.is_not_found() => Ok(false),
-            Err(EngineError::Call {
-                status: Some(401 | 403),
-                ..
-            }) if is_public => Ok(false),
-            Err(error) => Err(error),
-        }
     }
 
     /// Creates an image with one layer from a tar archive. Needs no registry. `name` includes the

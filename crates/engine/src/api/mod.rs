@@ -27,6 +27,7 @@ pub mod nodes;
 pub mod objects;
 pub mod pull_record;
 pub mod rate_limit;
+pub(crate) mod registry_entries;
 pub mod routers;
 mod secret_contents;
 pub mod services;

@@ -21,6 +21,8 @@ pub(super) enum Generation {
     WithNamedContexts,
     /// Since engine 27.
     WithChecks,
+    /// Since API 1.53, the engine serves gRPC next to its API, and `/grpc` is deprecated.
+    WithHttp2,
 }
 
 impl Generation {
@@ -28,6 +30,7 @@ impl Generation {
     pub(super) fn of_api(version: &str) -> Generation {
         let numbers = version.split_once('.');
         match numbers.and_then(|(major, minor)| major.parse::<u32>().ok().zip(minor.parse::<u32>().ok())) {
+            Some(version) if version >= (1, 53) => Generation::WithHttp2,
             Some(version) if version >= (1, 46) => Generation::WithChecks,
             Some(version) if version >= (1, 42) => Generation::WithNamedContexts,
             Some(version) if version >= (1, 40) => Generation::Basic,

@@ -102,7 +102,7 @@ impl Engine {
         inputs: &BuildInputs,
         report: impl Fn(BuildEvent) + Sync,
     ) -> Result<(), EngineError> {
-        let (Some(control), Generation::WithChecks) = self.connect_buildkit().await? else {
+        let (Some(control), Generation::WithChecks | Generation::WithHttp2) = self.connect_buildkit().await? else {
             let (need, hint) = (
                 "`--check` needs Docker Engine 27 or later",
                 "check the Dockerfile on a newer engine",

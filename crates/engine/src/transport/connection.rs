@@ -12,10 +12,11 @@ use indexmap::IndexMap;
 
 use super::api_version;
 use super::endpoint::Endpoint;
-use super::http_client::HttpClient;
+use super::http_client::{HttpClient, HyperStream};
 use super::managers::{CallRoute, Managers};
 use super::request::ORIGIN;
 use crate::api::container_definitions::ImageConfigs;
+use crate::api::registry_entries::RegistryEntries;
 use crate::api::signing::Signer;
 use crate::error::EngineError;
 use crate::models;
@@ -34,6 +35,7 @@ pub struct Engine {
     pub(super) route: CallRoute,
     pub(super) endpoint: Arc<str>,
     pub(crate) image_configs: ImageConfigs,
+    pub(crate) registry_entries: RegistryEntries,
     pub(crate) signer: Arc<OnceLock<Arc<Signer>>>,
     client_certificate: Option<Arc<str>>,
 }
@@ -58,6 +60,7 @@ impl Engine {
             route,
             endpoint: endpoint.to_string().into(),
             image_configs: Default::default(),
+            registry_entries: RegistryEntries::default(),
             signer: Arc::default(),
             client_certificate: match endpoint {
                 Endpoint::Tls { identity, .. } => Some(identity.certificate.as_str().into()),
@@ -99,6 +102,12 @@ impl Engine {
     /// Returns this engine with more time for a call that it answers only after it has processed these bytes.
     pub(crate) fn with_time_for(&self, body: &[u8]) -> Engine {
         self.with_timeout(self.docker.timeout() + Duration::from_secs((body.len() / SLOWEST_UPLOAD) as u64))
+    }
+
+    /// Opens a connection of its own, on which the engine expects HTTP/2 from the first byte.
+    pub(crate) async fn dial_http2(&self) -> Result<HyperStream, EngineError> {
+        let stream = self.route.own().dial_http2().await;
+        stream.map_err(|error| self.unreachable(error))
     }
 
     /// Returns the engine's address for messages.

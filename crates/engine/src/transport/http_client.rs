@@ -65,6 +65,7 @@ pub(super) struct HttpClient {
     streams: Client<Dialer, Body>,
     /// For the standard streams of a process, which may leave its input unread for any time.
     attachments: Client<Dialer, Body>,
+    dialer: Dialer,
     /// Hoist's name for the engine's host, for the log.
     host: Arc<str>,
     read_ahead: Arc<OnceLock<ReadAhead>>,
@@ -91,10 +92,20 @@ impl HttpClient {
             client: client(Some(answer)),
             streams: client(Some(stream)),
             attachments: client(None),
+            dialer,
             host: host.into(),
             read_ahead: Arc::default(),
             version: Arc::default(),
         })
+    }
+
+    /// Opens a connection outside the pool, on which the engine expects HTTP/2 from the first byte.
+    pub(super) async fn dial_http2(&self) -> Result<HyperStream, AnyError> {
+        let mut dialer = self.dialer.clone();
+        if let Dialer::Tls { config, .. } = &mut dialer {
+            Arc::make_mut(config).alpn_protocols = vec![b"h2".to_vec()];
+        }
+        dialer.call(Uri::default()).await
     }
 
     /// Shows all further requests to `read_ahead`, which may have their answers already.
@@ -370,7 +381,7 @@ trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> ByteStream for T {}
 
 /// One connection with the traits that hyper requires.
-struct HyperStream(TokioIo<Box<dyn ByteStream>>);
+pub(crate) struct HyperStream(TokioIo<Box<dyn ByteStream>>);
 
 impl Connection for HyperStream {
     fn connected(&self) -> Connected {

@@ -33,8 +33,15 @@ pub(crate) async fn pull_on_eligible_hosts(context: &StepContext, observed: &Obs
         }
     }
     let pulls = wanted.iter().map(async |(image, engines)| {
-        if is_private(context, image).await {
-            join_all(engines.values().map(|engine| pull_if_missing(context, image, engine))).await;
+        if context.credentials.for_image(image).await.is_empty() {
+            return;
+        }
+        let found = join_all(engines.values().map(|engine| engine.image(image.as_str()))).await;
+        let lacking: Vec<bool> = found.iter().map(|answer| !matches!(answer, Ok(Some(_)))).collect();
+        // The registry is asked last, because it counts a question without a login against the manager's address.
+        if lacking.contains(&true) && is_private(context, image).await {
+            let targets = engines.values().zip(lacking).filter(|(_, lacks)| *lacks);
+            join_all(targets.map(|(engine, _)| pull(context, image, engine))).await;
         }
     });
     join_all(pulls).await;
@@ -44,14 +51,11 @@ async fn is_private(context: &StepContext, image: &ImageName) -> bool {
     let Some(manager) = &context.engines.manager else {
         return false;
     };
-    !context.credentials.for_image(image).await.is_empty()
-        && manager.registry_digest(image, &Credentials::default()).await.is_err()
+    manager.registry_digest(image, &Credentials::default()).await.is_err()
 }
 
-async fn pull_if_missing(context: &StepContext, image: &ImageName, engine: &Engine) {
-    if !matches!(engine.image(image.as_str()).await, Ok(Some(_)))
-        && let Err(error) = super::pull(context, image, None, engine).await
-    {
+async fn pull(context: &StepContext, image: &ImageName, engine: &Engine) {
+    if let Err(error) = super::pull(context, image, None, engine).await {
         context.events.warn_with(
             format!(
                 "replicas cannot move to host `{}` once the login of the registry has expired: {}",

@@ -16,7 +16,7 @@ use crate::error::EngineError;
 impl Job<'_> {
     /// Reports the findings as lines, and fails if there are any.
     pub(in crate::build) async fn check(self, control: &Control) -> Result<(), EngineError> {
-        let session = Session::open(self).await?;
+        let session = Session::open(self, control).await?;
         let mut options = self.frontend_options(control, &session.stores).await?;
         options.insert("requestid".to_owned(), "frontend.lint".to_owned());
         let capability = "moby.buildkit.frontend.subrequests+forward";

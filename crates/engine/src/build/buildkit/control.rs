@@ -1,26 +1,41 @@
 //! Calls the gRPC services of an engine's BuildKit.
 
+use std::future::ready;
+use std::io;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
+use bollard_buildkit_proto::moby::buildkit::v1::{BytesMessage, InfoRequest, InfoResponse};
+use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use futures_util::{StreamExt, TryStreamExt};
 use http::uri::PathAndQuery;
-use http::{Method, Uri};
+use http::{HeaderMap, Method, Uri};
 use hyper::body::Incoming;
 use hyper::client::conn::http2::{self, SendRequest};
 use hyper::upgrade::Upgraded;
 use hyper_util::rt::TokioExecutor;
 use prost::Message;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_util::io::{ReaderStream, StreamReader};
 use tokio_util::task::AbortOnDropHandle;
 use tonic::body::Body;
 use tonic::client::Grpc;
+use tonic::metadata::MetadataMap;
 use tonic::{Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use crate::build::choice::Generation;
-use crate::error::EngineError;
+use crate::error::{EngineError, Logged};
 use crate::transport::connection::Engine;
 use crate::transport::request::{RequestTarget, empty_body};
 
+const ACTION: &str = "connect to BuildKit";
+const INFO: &str = "/moby.buildkit.v1.Control/Info";
+const SESSION: &str = "/moby.buildkit.v1.Control/Session";
+const FIRST_ANSWER: Duration = Duration::from_secs(10);
+/// The largest message in which the bytes of a session travel.
+const TUNNEL_BUFFER: usize = 256 << 10;
 /// The limit of BuildKit itself.
 pub(super) const LARGEST_MESSAGE: usize = 16 << 20;
 
@@ -42,7 +57,12 @@ impl Engine {
         if generation == Generation::Missing || header("ostype") == Some("windows") {
             return Ok((None, Generation::Missing));
         }
-        let stream = match self.switch_to_http2("/grpc", Vec::new()).await {
+        if generation >= Generation::WithHttp2
+            && let Some(control) = self.connect_over_http2().await.logged()
+        {
+            return Ok((Some(control), generation));
+        }
+        let stream = match self.upgrade_to_http2().await {
             Ok(stream) => stream,
             // Podman lacks the endpoint, and some proxies for the socket forbid it.
             Err(EngineError::Call {
@@ -51,32 +71,61 @@ impl Engine {
             }) => return Ok((None, Generation::Missing)),
             Err(error) => return Err(error),
         };
-        let connected = http2::handshake(TokioExecutor::new(), stream).await;
-        let (sender, connection) = connected.map_err(|error| self.unreachable(error))?;
-        let client = Grpc::with_origin(Channel(sender), Uri::from_static("http://docker"));
-        let control = Control {
-            client: client.max_decoding_message_size(LARGEST_MESSAGE),
-            _connection: AbortOnDropHandle::new(tokio::spawn(connection)),
-        };
+        let control = Control::over(stream).await.map_err(|error| self.unreachable(error))?;
         Ok((Some(control), generation))
     }
 
-    /// Sends a request whose connection then carries HTTP/2.
-    pub(super) async fn switch_to_http2(
-        &self,
-        path: &str,
-        mut headers: Vec<(&str, &str)>,
-    ) -> Result<Upgraded, EngineError> {
-        let action = "connect to BuildKit";
-        headers.extend([("connection", "Upgrade"), ("upgrade", "h2c")]);
-        let target = RequestTarget::new(path);
-        let answer = self.request(action, Method::POST, target, &headers, empty_body(), None);
+    /// Connects to the engine's own gRPC server. A first call shows that no proxy for HTTP/1 is in between.
+    async fn connect_over_http2(&self) -> Result<Control, EngineError> {
+        let connected = Control::over(self.dial_http2().await?).await;
+        let control = connected.map_err(|error| self.unreachable(error))?;
+        let answer = control.call::<_, InfoResponse>(INFO, Request::new(InfoRequest {}));
+        match tokio::time::timeout(FIRST_ANSWER, answer).await {
+            Ok(Ok(_)) => Ok(control),
+            Ok(Err(status)) => Err(self.refused(ACTION, None, status.message())),
+            Err(_) => Err(self.silent(FIRST_ANSWER)),
+        }
+    }
+
+    /// Sends the request to `/grpc`, whose connection then carries HTTP/2.
+    async fn upgrade_to_http2(&self) -> Result<Upgraded, EngineError> {
+        let headers = [("connection", "Upgrade"), ("upgrade", "h2c")];
+        let target = RequestTarget::new("/grpc");
+        let answer = self.request(ACTION, Method::POST, target, &headers, empty_body(), None);
         let upgraded = hyper::upgrade::on(answer.await?).await;
-        upgraded.map_err(|error| self.refused(action, None, &error.to_string()))
+        upgraded.map_err(|error| self.refused(ACTION, None, &error.to_string()))
     }
 }
 
 impl Control {
+    async fn over(stream: impl hyper::rt::Read + hyper::rt::Write + Send + Unpin + 'static) -> hyper::Result<Control> {
+        let (sender, connection) = http2::handshake(TokioExecutor::new(), stream).await?;
+        let client = Grpc::with_origin(Channel(sender), Uri::from_static("http://docker"));
+        Ok(Control {
+            client: client.max_decoding_message_size(LARGEST_MESSAGE),
+            _connection: AbortOnDropHandle::new(tokio::spawn(connection)),
+        })
+    }
+
+    /// Opens the connection of a session, which the messages of one call carry.
+    pub(super) async fn tunnel(
+        &self,
+        headers: HeaderMap,
+    ) -> Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>, Status> {
+        let (writer, written) = tokio::io::duplex(TUNNEL_BUFFER);
+        let chunks = ReaderStream::with_capacity(written, TUNNEL_BUFFER);
+        let sent = chunks.filter_map(|chunk| ready(chunk.ok().map(|data| BytesMessage { data: data.into() })));
+        let mut request = Request::new(sent);
+        *request.metadata_mut() = MetadataMap::from_headers(headers);
+        let (mut client, path) = (self.client.clone(), PathAndQuery::from_static(SESSION));
+        let answer = client.streaming(request, path, ProstCodec::default()).await?;
+        let received = answer
+            .into_inner()
+            .map_ok(|message: BytesMessage| Bytes::from(message.data));
+        let reader = StreamReader::new(received.map_err(io::Error::other));
+        Ok(tokio::io::join(reader, writer))
+    }
+
     /// Calls a method that has one answer.
     pub(super) async fn call<Q, A>(&self, method: &'static str, request: Request<Q>) -> Result<A, Status>
     where

@@ -1,8 +1,8 @@
 //! Builds an image with the BuildKit of an engine.
 //!
-//! A build has two connections, which both start as HTTP requests and then carry gRPC. On `/grpc`,
-//! Hoist starts the build and reads its progress. On `/session`, the roles are reversed: the engine
-//! asks Hoist for files, blobs, secrets, logins and SSH agents.
+//! A build has one connection, which carries gRPC. Hoist starts the build and reads its progress. One call
+//! is a tunnel for the session, in which the roles are reversed: the engine asks Hoist for files, blobs,
+//! secrets, logins and SSH agents.
 
 mod check;
 mod content;
@@ -62,7 +62,7 @@ impl Job<'_> {
     }
 
     async fn solve(self, control: &Control) -> Result<String, EngineError> {
-        let session = Session::open(self).await?;
+        let session = Session::open(self, control).await?;
         let request = request::solve(self, &session, self.frontend_options(control, &session.stores).await?);
         let mut progress = Progress::new(self.inputs.secrets.values(), |line| {
             (self.report)(BuildEvent::Line(line));

@@ -16,10 +16,11 @@ use bollard_buildkit_proto::moby::buildkit::secrets::v1::{GetSecretRequest, GetS
 use bollard_buildkit_proto::moby::filesync::v1::{CredentialsRequest, CredentialsResponse};
 use bollard_buildkit_proto::moby::sshforward::v1::{CheckAgentRequest, CheckAgentResponse};
 use futures_util::stream::BoxStream;
+use http::{HeaderMap, HeaderValue};
 use hyper::body::Incoming;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
-use hyper_util::rt::TokioExecutor;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use prost::Message;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::body::Body;
@@ -28,7 +29,7 @@ use tonic::{Request, Response, Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use super::content::Content;
-use super::control::LARGEST_MESSAGE;
+use super::control::{Control, LARGEST_MESSAGE};
 use super::folders::Folders;
 use super::ssh::Agents;
 use super::stores::Stores;
@@ -67,7 +68,7 @@ struct Offer {
 }
 
 impl Session {
-    pub(super) async fn open(job: Job<'_>) -> Result<Session, EngineError> {
+    pub(super) async fn open(job: Job<'_>, control: &Control) -> Result<Session, EngineError> {
         let stores = Stores::of(job)?;
         let offer = Arc::new(Offer {
             content: Content(stores.by_id.clone()),
@@ -97,7 +98,13 @@ impl Session {
             WRITE_BLOB,
         ];
         headers.extend(methods.map(|method| ("x-docker-expose-session-grpc-method", method)));
-        let stream = job.engine.switch_to_http2("/session", headers).await?;
+        let mut metadata = HeaderMap::new();
+        for (name, value) in headers {
+            let value = HeaderValue::from_str(value).map_err(|error| job.failed(error.to_string(), Vec::new()))?;
+            metadata.append(name, value);
+        }
+        let tunnel = control.tunnel(metadata).await;
+        let stream = TokioIo::new(tunnel.map_err(|status| job.failure(status, Vec::new()))?);
         let service = service_fn(move |request| {
             let offer = Arc::clone(&offer);
             async move { Ok::<_, Infallible>(offer.answer(request).await) }
