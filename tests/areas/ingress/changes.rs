@@ -259,15 +259,10 @@ fn ingress_loses_no_request_when_the_pool_changes() {
 
     // Renew the certificate and the image of the routers.
     certificate(&project);
-    let routers = project.hosts()[0].inspect("service", "hoist-ingress");
     project.hoist(&["up", "--pull"]);
     requests.survived("a new certificate and the latest HAProxy");
-    let image = "/Spec/TaskTemplate/ContainerSpec/Image";
-    // The official image is the latest one already.
-    if routers.pointer(image).unwrap().as_str().unwrap().starts_with("sha256:") {
-        let refreshed = project.hosts()[0].inspect("service", "hoist-ingress");
-        assert_ne!(refreshed.pointer(image), routers.pointer(image));
-    }
+    let version = project.hoist(&["exec", "hoist-ingress", "haproxy", "-v"]);
+    assert!(version.starts_with("HAProxy version 3.2."), "{version}");
     assert_all_hosts_answer(&project, "https://shop.example.org/", "web", "200");
     route_conflict_names_both_services(&project, &hoist_other);
 

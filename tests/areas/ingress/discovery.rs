@@ -6,7 +6,7 @@ use std::time::Duration;
 use hoist::plan::ingress::system;
 use hoist_test_support::{Cleanup, docker, inside, try_inside};
 
-use super::routers::{claims, image, wait_inside};
+use super::routers::{IMAGE, claims, wait_inside};
 
 /// Starts a router with one route, as Swarm does, and waits until it has the replica 127.0.0.2. `/tmp/healthcheck`
 /// runs its healthcheck.
@@ -26,7 +26,15 @@ fn start(name: &str, health: Option<&str>) -> Cleanup {
     cleanup.container(name);
     let run = ["run", "--detach", "--network=none", "--name", name];
     let variables = ["--env=LISTENERS=127.0.0.1", "--env=SOCKETS=/run/routers/own"];
-    let program = [&image(), "bash", "-c", script, &config.unwrap().content, &check[3]];
+    let program = [
+        "--user=0",
+        IMAGE,
+        "bash",
+        "-c",
+        script,
+        &config.unwrap().content,
+        &check[3],
+    ];
     let scripts = [include_str!("replicas.pl"), &command[2], &command[4]];
     docker(&[&run[..], &variables, &program, &scripts].concat());
     wait_inside(name, "bash /tmp/healthcheck once | grep -qx unserved:");

@@ -71,14 +71,23 @@ pub(super) fn claims() -> Vec<Claim> {
     ]
 }
 
-pub(super) fn image() -> String {
+/// The image that pools get. `setup/needs/haproxy` provides it.
+pub(super) const IMAGE: &str = "haproxy:3.2";
+
+/// Returns the image that Hoist builds if it cannot get the official one.
+fn fallback_image() -> String {
     let provision = Path::new(env!("CARGO_MANIFEST_DIR")).join("provision/ingress");
     docker(&["build", "--quiet", provision.to_str().unwrap()])
 }
 
 #[test]
 fn haproxy_accepts_generated_configurations() {
-    let image = image();
+    for image in [IMAGE, &fallback_image()] {
+        accepts_generated_configurations(image);
+    }
+}
+
+fn accepts_generated_configurations(image: &str) {
     let created = rcgen::generate_simple_self_signed(["shop.example.org".to_owned()]).unwrap();
     let pem = created.cert.pem() + &created.signing_key.serialize_pem();
     let system = system(&claims(), 3).unwrap().unwrap();
@@ -97,7 +106,7 @@ fn haproxy_accepts_generated_configurations() {
             "LISTENERS=10.64.1.0/24",
             "--env=SOCKETS=/tmp/sockets",
         ];
-        let mut child = docker_command(&[&run[..], &[&image, "bash", "-c", &script]].concat())
+        let mut child = docker_command(&[&run[..], &["--user=0", image, "bash", "-c", &script]].concat())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
@@ -128,7 +137,16 @@ fn start_router(name: &str) {
     let run = include_str!("../../../provision/ingress/run.sh");
     let count = include_str!("../../../provision/ingress/count.awk");
     let options = ["run", "--detach", "--network=none", "--user=65534", "--name", name];
-    let program = ["--env=SOCKETS=/tmp/sockets", &image(), "bash", "-c", start, run, count];
+    let program = [
+        "--env=SOCKETS=/tmp/sockets",
+        "--user=0",
+        IMAGE,
+        "bash",
+        "-c",
+        start,
+        run,
+        count,
+    ];
     docker(&[&options[..], &program].concat());
     wait_inside(name, "grep -qx mawk /proc/*/comm");
 }
@@ -230,7 +248,15 @@ fn router_counts_dropped_requests_and_the_fuller_disk() {
         "--name",
         name,
     ];
-    docker(&[&options[..], &[&image(), "bash", "-c", start], &scripts, &[&config]].concat());
+    docker(
+        &[
+            &options[..],
+            &["--user=0", IMAGE, "bash", "-c", start],
+            &scripts,
+            &[&config],
+        ]
+        .concat(),
+    );
     wait_inside(name, "grep -qx mawk /proc/*/comm");
     assert_eq!(docker(&["exec", name, "perl", "-e", EXCHANGE]), "200,200,,");
 

@@ -1,5 +1,5 @@
-//! Provides HAProxy's image: the official one from its registry, or else one that is built on the
-//! operator's engine and streamed to the hosts.
+//! Provides HAProxy's image: the official one from its registry, or else one that the operator's engine
+//! has or builds, and streams to the hosts.
 //!
 //! Keeps the image that the ingress already runs, unless the operator asks for the latest one.
 
@@ -62,16 +62,14 @@ fn own_name() -> String {
 
 async fn choose(context: &StepContext, refresh: bool) -> Result<ImageName, StepError> {
     let (own, here) = (own_name(), context.local_engine().await);
-    if !refresh
-        && let Some(builder) = &here
-        && let Some(built) = builder.image(&own).await?
-        && mismatch(context, builder, &built.id).await?.is_none()
-    {
-        return Ok(ImageName::parse(&built.id));
+    let copy = usable(context, here.as_ref(), OFFICIAL).await?;
+    // The registry did not answer when that image was built.
+    if !refresh && let Some(built) = usable(context, here.as_ref(), &own).await? {
+        return Ok(copy.unwrap_or(built));
     }
-    let reason = match official(context).await? {
-        Ok(official) => return Ok(official),
-        Err(reason) => reason,
+    let reason = match (official(context).await?, copy) {
+        (Ok(image), _) | (Err(_), Some(image)) => return Ok(image),
+        (Err(reason), None) => reason,
     };
     let Some(builder) = &here else {
         return Err(missing(&format!(
@@ -83,6 +81,17 @@ async fn choose(context: &StepContext, refresh: bool) -> Result<ImageName, StepE
         Some(mismatch) => Err(missing(&format!("{reason}; and {mismatch}"))),
         None => Ok(ImageName::parse(&built)),
     }
+}
+
+/// Returns the id of an image of this machine, if it has one that all hosts can run.
+async fn usable(context: &StepContext, here: Option<&Engine>, name: &str) -> Result<Option<ImageName>, StepError> {
+    if let Some(engine) = here
+        && let Some(found) = engine.image(name).await?
+        && mismatch(context, engine, &found.id).await?.is_none()
+    {
+        return Ok(Some(ImageName::parse(&found.id)));
+    }
+    Ok(None)
 }
 
 /// Returns why a host cannot run an image that was built on this machine.
