@@ -32,7 +32,12 @@ certificate() { if [ -f "$2" ]; then echo "certificate $1 $(head -c 100000 "$2" 
 if [ -e /etc/systemd/system/docker-tcp.socket ]; then certificate engine /etc/hoist/pki/server.pem; fi
 # The engine has this file only while it is in a cluster.
 if [ -s "$root/swarm/docker-state.json" ]; then
-  echo "member $(sed -n 's/.*"AdvertiseAddr":"\([^"]*\)".*/\1/p' "$root/swarm/docker-state.json")"
+  address=$(sed -n 's/.*"AdvertiseAddr":"\([^"]*\)".*/\1/p' "$root/swarm/docker-state.json")
+  echo "member $address"
+  address=$(echo "$address" | sed 's/^\[\(.*\)\]:.*/\1/; s/^\([0-9.]*\):[0-9]*$/\1/')
+  # Behind NAT, no interface has that address.
+  { ip -o address show to "$address" | cut -d ' ' -f 2; ip -o route show default | sed 's/.* dev \([^ ]*\).*/\1/'; } 2>/dev/null |
+    sed -n '1s/^/interface /p'
   certificate node "$root/swarm/certificates/swarm-node.crt"
 fi
 

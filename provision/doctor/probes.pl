@@ -15,7 +15,8 @@ use Socket qw(:DEFAULT inet_ntop inet_pton pack_sockaddr_in6 unpack_sockaddr_in6
 
 # Numbers of Linux that older versions of Socket do not export.
 use constant { RECEIVE_BUFFER => 33, ATTACH_FILTER => 26, ROUTE_MTU => 14, IGNORE_PATH_MTU => 3 };
-use constant { UDP => 17, ESP => 50 };
+use constant { TCP => 6, UDP => 17, ESP => 50 };
+use constant { REPAIR => 19, REPAIR_OPTIONS => 22, REPAIR_WINDOW => 29, SEGMENT_SIZE => 2 };
 use constant { SOCKETS_AT_ONCE => 400, NAMESPACES_AT_ONCE => 16, REPEAT_AFTER => 0.25 };
 
 $| = 1;
@@ -116,6 +117,26 @@ my %kinds = (
       return ord($message) == 0 && substr($message, 4) eq $body ? 'ok' : undef;
     };
     return { socket => $socket, repeat => sub { send($socket, $request, 0); return }, readable => $readable };
+  },
+  # Sends TCP segments of the full size. Unlike a ping, they leave their checksums to the network card.
+  # The repair mode connects a socket without a handshake, so the other side needs no listener: its
+  # kernel answers an intact segment with a reset.
+  segments => sub {
+    my ($family, $peer) = address($_[0], 9);
+    socket(my $socket, $family, SOCK_STREAM, 0) or die "skipped cannot open a socket: $!\n";
+    my $set = sub { setsockopt($socket, TCP, $_[0], $_[1]) or die "skipped cannot prepare a TCP socket: $!\n" };
+    $set->(REPAIR, 1);
+    connect($socket, $peer) or die "failed $!\n";
+    my $size = unpack('i', getsockopt($socket, 0, ROUTE_MTU)) - 40;
+    $set->(REPAIR_OPTIONS, pack('L2', SEGMENT_SIZE, $size));
+    $set->(REPAIR_WINDOW, pack('L5', 0, (65535) x 3, 0));
+    # With -1, the kernel sends no empty segment first.
+    $set->(REPAIR, pack('i', -1));
+    setsockopt($socket, SOL_SOCKET, SO_LINGER, pack('i2', 1, 0));
+    fcntl($socket, F_SETFL, O_NONBLOCK);
+    send($socket, "\0" x (3 * $size), 0);
+    my $readable = sub { !defined sysread($socket, my $data, 1) && $! =~ /reset|pipe/ ? 'ok' : "failed $!" };
+    return { socket => $socket, readable => $readable };
   },
   # Sends IP packets of these sizes, which no router may split. Only the receiver knows the result.
   # Port 0 stands for ESP. Returns the source address that the route chooses.

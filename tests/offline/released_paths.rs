@@ -175,7 +175,7 @@ const _: () = {
     { use hoist::plan::standing_notes::{no_encryption, no_ipvs, old_engines}; }
     { use hoist::plan::swarm::outages::{of_updates}; }
     { use hoist::plan::swarm::pin::{hosts, keep, set, without_host}; }
-    { use hoist::plan::swarm::replicas::{Replicas, is_job, is_stopped, may_complete, missing, replica_of, same_mode}; }
+    { use hoist::plan::swarm::replicas::{Replicas, is_job, is_stopped, may_complete, missing, replica_of}; }
     { use hoist::plan::swarm::runtime::{Runtime, of}; }
     { use hoist::plan::swarm::service_changes::{is_global}; }
     { use hoist::plan::swarm::service_spec::{name, port_mode}; }

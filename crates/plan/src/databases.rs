@@ -107,6 +107,26 @@ const KNOWN: &[Database] = &[
     },
 ];
 
+/// Other images of servers that only services use. Each has its kind.
+const STORES: [(&str, &str); 3] = [
+    ("database", "couchdb etcd pgbouncer scylla zookeeper cp-zookeeper"),
+    ("cache", "memcached dragonfly redis-stack"),
+    (
+        "broker",
+        "rabbitmq kafka cp-kafka redpanda nats activemq activemq-classic activemq-artemis beanstalkd",
+    ),
+];
+
+/// Returns `database`, `cache` or `broker` if the name of an image stands for such a store.
+pub(crate) fn kind_of_store(image: &str) -> Option<&'static str> {
+    let other = STORES.iter().find(|(_, names)| is_one_of(image, names));
+    other.map(|(kind, _)| *kind).or(by_name(image).map(|_| "database"))
+}
+
+pub(crate) fn is_store(service: &Service) -> bool {
+    service.image.as_deref().and_then(kind_of_store).is_some()
+}
+
 /// Returns the database that the name of an image stands for.
 pub(crate) fn by_name(image: &str) -> Option<&'static Database> {
     KNOWN.iter().find(|database| is_one_of(image, database.images))

@@ -110,7 +110,9 @@ pub(crate) fn as_service(project: &Project, service: &Service, planned: &Service
     let template = planned.spec.task_template.get_or_insert_default();
     // The old replicas may have reserved all that a host has.
     template.resources = None;
-    let replica = template.container_spec.take().unwrap_or_default();
+    let mut replica = template.container_spec.take().unwrap_or_default();
+    // For a hook, the name of the service stands for its replicas.
+    crate::swarm::release::network_defaults::remove(&mut replica);
     template.container_spec = Some(models::TaskSpecContainerSpec {
         image: entry.image.clone().or(replica.image),
         labels: Some(one_off_labels(project, service)),

@@ -49,12 +49,19 @@ pub fn drop_known(plan: &mut Plan, project: &Project, last: &Revision) {
 }
 
 /// Returns a hint for a service that connects, but may wait for the former address of another one.
-#[doc(hidden)]
 pub fn stale_address(project: &Project, service: &str, nodes: &[ObservedNode]) -> Option<String> {
-    no_ipvs(nodes).filter(|_| project.services.len() > 1)?;
+    if project.services.len() < 2 {
+        return None;
+    }
+    if no_ipvs(nodes).is_some() {
+        return Some(format!(
+            "see `hoist logs {service}`; without IPVS, a replaced service gets a new address, so a proxy that keeps \
+             addresses needs `depends_on` with `restart: true`"
+        ));
+    }
     Some(format!(
-        "see `hoist logs {service}`; without IPVS, a replaced service gets a new address, so a proxy that keeps \
-         addresses needs `depends_on` with `restart: true`"
+        "see `hoist logs {service}`; if it is a proxy that keeps addresses, the services behind it need \
+         `deploy.endpoint_mode: vip`"
     ))
 }
 

@@ -116,6 +116,7 @@ fn sick_pool_is_examined_and_healed() {
     let (project, hosts) = deployed("heal");
     deployment_raises_no_alarm(&project);
     detached_replica_is_replaced(&project, &hosts);
+    lost_tcp_is_named(&project, &hosts[1]);
     broken_overlay_restarts_one_engine(&project, &hosts);
     expired_certificate_is_fixed_by_the_command(&project, &hosts[1]);
     lost_hosts_are_named(&project, &hosts);
@@ -128,6 +129,27 @@ fn deployment_raises_no_alarm(project: &Project) {
         assert_eq!(examine(project, &[]), Vec::<Value>::new());
     }
     up.wait().succeeds();
+}
+
+/// Imitates a network card that spoils TCP inside VXLAN. The inner protocol is byte 39 of the datagram.
+fn lost_tcp_is_named(project: &Project, host: &LocalHost) {
+    let chain = "add chain ip card out { type filter hook output priority 0; }";
+    let rule = "add rule ip card out udp dport 4789 @th,312,8 6 drop";
+    inside(&host.id, &format!("nft 'add table ip card; {chain}; {rule}'"));
+    let mut findings = examine(project, &[]);
+    inside(&host.id, "nft delete table ip card");
+    // The routers lose their connections too.
+    findings.retain(|finding| finding["check"] == "overlay");
+    assert_eq!(findings.len(), 1, "{findings:#?}");
+    assert_has(
+        &findings,
+        "overlay lab-2: its replicas and those of lab-1, lab-3 exchange pings, but no TCP",
+    );
+    assert_eq!(
+        findings[0]["command"],
+        "hoist hosts ssh lab-2 sudo ethtool -K eth0 tx off"
+    );
+    wait_until_healthy(project);
 }
 
 fn detached_replica_is_replaced(project: &Project, hosts: &[LocalHost]) {

@@ -10,7 +10,7 @@ use hoist::plan::diagnosis::{Confirmation, Cure, Finding, cure, diagnose};
 use hoist_engine::labels;
 use hoist_engine::observation::TaskState;
 use hoist_engine::quorum::QuorumAnswer;
-use pool::{NOW, answer, health, healthy, lose_datagrams, lose_pings, probed, state, with_records};
+use pool::{NOW, answer, health, healthy, lose_datagrams, lose_pings, lose_segments, probed, state, with_records};
 
 fn named(findings: &[Finding]) -> Vec<String> {
     let name = |one: &Finding| format!("{} {} {}", one.severity.as_str(), one.check.as_str(), one.subject);
@@ -90,6 +90,18 @@ fn narrow_path_is_compared_with_the_mtu_of_the_network() {
 #[test]
 fn overlay_that_loses_only_large_packets_is_named() {
     let mut examined = healthy();
+    lose_pings(&mut examined, |_, full| full);
+    only(&examined, "error mtu shop_default", "loses those of its full size");
+}
+
+#[test]
+fn host_that_loses_only_tcp_gets_a_hint_at_its_card() {
+    let mut examined = healthy();
+    health(&mut examined, 1).interface = Some("ens192".to_owned());
+    lose_segments(&mut examined, "b");
+    let finding = only(&examined, "error overlay b", "exchange pings, but no TCP");
+    assert_eq!(finding.command, "hoist hosts ssh b sudo ethtool -K ens192 tx off");
+    // A network that loses all large packets has another cause.
     lose_pings(&mut examined, |_, full| full);
     only(&examined, "error mtu shop_default", "loses those of its full size");
 }

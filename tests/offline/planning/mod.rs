@@ -21,6 +21,7 @@ mod placement;
 mod preflight;
 mod recreation;
 mod sequences;
+mod service_names;
 mod sharing;
 mod subnets;
 mod survival;

@@ -30,8 +30,15 @@ fn subnet_must_fit_replicas_and_load_balancers() {
         ),
         (with_ipvs, small, 3, "(4 for replicas, 1 for virtual IPs, 1 for"),
     ] {
-        up(&project(&file(most, pool)), &observed);
-        let found = errors(&file(most + 1, pool), &observed).concat();
+        // Only a port on the routing mesh leads to a virtual IP.
+        let ports = if uses.contains("virtual IPs") {
+            "ports: ['80'], "
+        } else {
+            ""
+        };
+        let file = |replicas| file(replicas, pool).replace("scale", &format!("{ports}scale"));
+        up(&project(&file(most)), &observed);
+        let found = errors(&file(most + 1), &observed).concat();
         assert!(
             found.starts_with("2:47 network `default` needs") && found.contains(uses),
             "{found}"

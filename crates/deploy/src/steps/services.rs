@@ -130,7 +130,7 @@ fn apply<'a>(
         let ServiceChange::Changed(former) = changed else {
             if matches!(changed, ServiceChange::Unchanged) {
                 context.check_interrupt()?;
-                // Swarm cannot change the mode of a service.
+                // No update can give the service its new mode.
                 remove(context, &planned.service, id).await?;
             }
             return create(context, planned).await;
@@ -199,7 +199,7 @@ async fn new_definition(
     spec: &models::ServiceSpec,
     current: ObservedService,
 ) -> Result<Option<models::ServiceSpec>, StepError> {
-    if !replicas::same_mode(&current.spec, spec) {
+    if !replicas::can_update(&current.spec, spec) {
         return Ok(None);
     }
     let mut spec = spec.clone();

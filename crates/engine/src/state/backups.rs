@@ -28,6 +28,8 @@ pub const PAUSE_LIMIT: Duration = Duration::from_secs(60);
 pub const CHANGED: i64 = 95;
 /// The exit code if a pause has reached [`PAUSE_LIMIT`].
 pub const PAUSE_TOO_LONG: i64 = 96;
+/// The exit code if a dump has filled the disk.
+pub const DISK_FULL: i64 = 97;
 /// The exit code if there is no repository.
 pub const NO_REPOSITORY: i64 = 10;
 /// What to do if a repository is gone.

@@ -144,6 +144,8 @@ pub const PRE_START: &str = "dev.hoist.pre-start";
 /// On the replicas of a Swarm service: the keys of `healthcheck` that Hoist has set, separated by commas.
 #[doc(hidden)]
 pub const CHECK_DEFAULTS: &str = "dev.hoist.check-defaults";
+/// On replicas: those of `hostname`, `extra_hosts` and `sysctls` that have a default of Hoist.
+pub const NETWORK_DEFAULTS: &str = "dev.hoist.network-defaults";
 /// On a Swarm service: its `parallelism` and `delay` are meant for the last update only. An engine of this
 /// crate reports such a service without the label and with Swarm's defaults, so the next change restores them.
 #[doc(hidden)]

@@ -108,6 +108,8 @@ pub struct Observation {
     /// Hosts that are excluded because they do not answer and their nodes are not ready, with the
     /// reason.
     pub unreachable: Vec<(String, String)>,
+    /// Hosts that are known to answer SSH. If the node of one is down, only its engine has failed.
+    pub running_machines: BTreeSet<String>,
 }
 
 /// What a project runs on.

@@ -6,12 +6,15 @@ use super::attributes::{Attributes, FieldRule, content, entries, ignored, items,
 use super::fields::{self, ComposeNames};
 use super::shown::FieldUnit;
 use super::{Consequence, Difference, is_own_label};
+use crate::swarm::endpoint_mode;
+use crate::swarm::release::{network_defaults, quick_checks};
 use crate::swarm::service_spec::Specification;
 use hoist_compose::model::Project;
 use hoist_engine::observation::{ObservedNetwork, ObservedService};
 use hoist_engine::{labels, models};
 
 const MODE: &str = "deploy.mode";
+const ENDPOINT_MODE: &str = "deploy.endpoint_mode";
 const IN_PLACE: Consequence = Consequence::ChangedInPlace;
 
 /// The fields of a `ServiceSpec`. Fields without their own consequence belong to the definition of
@@ -172,7 +175,7 @@ const RULES: &[FieldRule] = &[
     value("RollbackConfig.Order", "deploy.rollback_config.order")
         .or(&["\"stop-first\"", "\"\""])
         .with(IN_PLACE),
-    value("EndpointSpec.Mode", "deploy.endpoint_mode").or(&["\"vip\"", "\"\""]),
+    value("EndpointSpec.Mode", ENDPOINT_MODE).or(&["\"vip\"", "\"\""]),
     items("EndpointSpec.Ports", "ports", target_port, PORT),
 ];
 
@@ -276,6 +279,11 @@ pub(crate) fn differences(
     new.retain(|path| !ignored.iter().any(|ignored| ignored == path));
     let is_in_file = fields::is_in_file(wanted.project, format!("services.{}", wanted.service));
     let mut found = old.differences_to(&new, &is_in_file);
+    if let Some(difference) = found.iter_mut().find(|difference| difference.path == ENDPOINT_MODE)
+        && !endpoint_mode::can_update(&running.spec, spec)
+    {
+        difference.consequence = Consequence::Recreated;
+    }
     // A new mode has other defaults for restarts and updates.
     if found.iter().any(|difference| difference.path == MODE) {
         found.retain(|difference| difference.path == MODE || is_in_file(&difference.path));
@@ -320,7 +328,8 @@ fn comparable(spec: &models::ServiceSpec, networks: &[ObservedNetwork], project:
             });
         }
         if let Some(container) = template.container_spec.as_mut() {
-            crate::swarm::release::quick_checks::remove(container);
+            quick_checks::remove(container);
+            network_defaults::remove(container);
             if let Some(own) = container.labels.as_mut() {
                 own.retain(|label, _| !is_own_label(label));
             }

@@ -199,6 +199,7 @@ impl<'a> Location<'a> {
         let is_down = !node.ready || self.observed.unreachable.iter().any(|(silent, _)| silent == host);
         match (node.id == holder.node, is_down) {
             (true, false) => None,
+            (true, true) if self.observed.running_machines.contains(host) => Some(Absence::Hung),
             (true, true) => Some(Absence::Down),
             (false, false) if self.has_come_back(host) => None,
             (false, _) => Some(Absence::Replaced),

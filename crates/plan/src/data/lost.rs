@@ -19,11 +19,20 @@ pub enum Absence {
     Replaced,
     /// The host may come back.
     Down,
+    /// The machine runs, but its engine does not work in the cluster.
+    Hung,
     Drained,
     /// A restore to this host was interrupted.
     Restoring,
     /// No record says where the data is, and the host does not answer.
     Unknown,
+}
+
+impl Absence {
+    /// Returns whether the host may come back with the data.
+    pub(crate) fn may_pass(self) -> bool {
+        matches!(self, Absence::Down | Absence::Hung)
+    }
 }
 
 /// The volumes and paths of a service on a host that cannot provide them.
@@ -72,6 +81,7 @@ impl fmt::Display for LostData {
             Absence::Gone => (was, "which is gone"),
             Absence::Replaced => (was, "which is gone; a new machine has its name"),
             Absence::Down => (was, "which is gone or down"),
+            Absence::Hung => (is, "which runs, but whose engine does not answer the cluster"),
             Absence::Drained => (is, "which is drained"),
             Absence::Restoring => (is, "where a restore has not finished"),
             Absence::Unknown => ("may be", "which does not answer"),
@@ -100,6 +110,10 @@ impl LostData {
         self.command("restore FILE --identity KEY", "--volume")
     }
 
+    pub fn engine_restart_command(&self) -> String {
+        format!("hoist hosts ssh {} sudo systemctl restart docker", word(&self.host))
+    }
+
     pub fn start_empty_command(&self) -> String {
         self.command("up", "--start-empty")
     }
@@ -117,6 +131,10 @@ impl LostData {
             Absence::Restoring if self.is_first_data() => format!("run `{restore}`, which repeats the restore"),
             Absence::Gone | Absence::Replaced | Absence::Restoring => ways,
             Absence::Down | Absence::Unknown => format!("start the host; if it is lost, {ways}"),
+            Absence::Hung => format!(
+                "the data is not lost; restart the engine with `{}`, or find the cause with `hoist doctor`",
+                self.engine_restart_command()
+            ),
             Absence::Drained => format!(
                 "run `hoist hosts activate {}`, or `hoist volumes move {} HOST`",
                 word(&self.host),

@@ -307,7 +307,7 @@ impl Pins {
             .filter_map(|(source, _)| Some((source.key.clone(), self.absence(source, host)?)));
         let (volumes, absences): (Vec<String>, Vec<Absence>) = absent.unzip();
         Some(LostData {
-            absence: absences.into_iter().min_by_key(|absence| *absence == Absence::Down)?,
+            absence: absences.into_iter().min_by_key(|absence| absence.may_pass())?,
             service: request.service.name.clone(),
             backup: super::lost::backup(request.project, request.observed, &volumes),
             volumes,
@@ -341,7 +341,7 @@ impl Pins {
             .find(|(node, _)| node.host_name() == host && node.ready);
         let volumes: Vec<String> = located.iter().map(|(source, _)| source.key.clone()).collect();
         match (self.lost_on(request, located, host), own) {
-            (Some(lost), _) if lost.absence == Absence::Down => self.waiting.push(lost),
+            (Some(lost), _) if lost.absence.may_pass() => self.waiting.push(lost),
             (Some(lost), _) => return Err(PlanError::DataLost(lost)),
             (None, Some((node, _))) if !node.active => self.waiting.push(LostData {
                 service: service.name.clone(),

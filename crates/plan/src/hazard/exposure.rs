@@ -9,16 +9,7 @@ use crate::shell::word;
 use hoist_compose::model::{GroupProvider, Port, Project, Service};
 use hoist_engine::Observation;
 
-/// Images of servers for other services only, in addition to the known databases. Each has its kind.
-const IMAGES: [(&str, &str); 3] = [
-    ("database", "couchdb etcd pgbouncer scylla zookeeper cp-zookeeper"),
-    ("cache", "memcached dragonfly redis-stack"),
-    (
-        "broker",
-        "rabbitmq kafka cp-kafka redpanda nats activemq activemq-classic activemq-artemis beanstalkd",
-    ),
-];
-/// The usual ports of such servers.
+/// The usual ports of servers for other services only.
 const PORTS: [(&str, &[u16]); 4] = [
     (
         "database",
@@ -67,10 +58,8 @@ fn private_kind(project: &Project, service: &Service, target: u16) -> Option<&'s
     }
     let image = service.image.as_deref().unwrap_or_default();
     let by_port = PORTS.iter().find(|(_, ports)| ports.contains(&target));
-    let by_image = IMAGES.iter().find(|(_, names)| databases::is_one_of(image, names));
     (by_port.map(|(kind, _)| *kind))
-        .or(by_image.map(|(kind, _)| *kind))
-        .or(databases::by_name(image).map(|_| "database"))
+        .or(databases::kind_of_store(image))
         .or((service.build.is_some() && DEBUGGERS.contains(&target)).then_some("debugger"))
 }
 

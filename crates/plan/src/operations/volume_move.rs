@@ -15,7 +15,7 @@ pub use error::VolumeMoveError;
 
 use super::in_service;
 use crate::data::location::Location;
-use crate::data::{self, Absence, DataSource, LostData, Ties};
+use crate::data::{self, DataSource, LostData, Ties};
 use crate::resources::volumes;
 use crate::swarm::{pin, replicas, spec_parts};
 use crate::{order, placement};
@@ -229,9 +229,8 @@ fn check_source(project: &Project, observed: &Observation, source: &DataSource) 
     if !is_plain {
         return Err(VolumeMoveError::NotLocal { volume });
     }
-    let is_lost = |lost: &LostData| {
-        lost.volumes.contains(&volume) && (location.record.is_some() || lost.absence != Absence::Down)
-    };
+    let is_lost =
+        |lost: &LostData| lost.volumes.contains(&volume) && (location.record.is_some() || !lost.absence.may_pass());
     if let Some(lost) = data::lost(project, observed).into_iter().find(is_lost) {
         return Err(VolumeMoveError::Lost(lost));
     }

@@ -1,5 +1,6 @@
 //! Converts Compose services to Swarm services and decides when they change.
 
+pub mod endpoint_mode;
 pub mod outages;
 pub mod pin;
 #[doc(hidden)]

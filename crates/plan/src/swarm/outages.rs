@@ -1,5 +1,6 @@
 //! Finds the routes and services that the updates of a plan leave without a replica.
 
+use super::replicas::can_update;
 use super::slow_stop;
 use super::trial::has_routes_to_lose;
 use crate::{Action, Plan, Step, comparison};
@@ -17,7 +18,8 @@ pub fn of_updates(observed: &Observation, plan: &Plan) -> Vec<String> {
         let pace = service.spec.update_config.clone().unwrap_or_default();
         let at_once = u64::try_from(pace.parallelism.unwrap_or(1)).ok()?;
         let replicas = current.replicas?.max(service.replicas?);
-        let stops_all = pace.order != Some(START_FIRST) && (at_once == 0 || at_once >= replicas);
+        let stops_all = !can_update(&current.spec, &service.spec)
+            || (pace.order != Some(START_FIRST) && (at_once == 0 || at_once >= replicas));
         let replaces = service.force || comparison::replaces_replicas(&step.reason.differences);
         let serves = (observed.replicas.iter()).any(|found| found.service() == service.service && found.is_running());
         (stops_all && replaces && serves && has_routes_to_lose(current, service)).then(|| {

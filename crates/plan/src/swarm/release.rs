@@ -5,6 +5,7 @@
 
 pub mod capacity;
 pub mod log_limit;
+pub(crate) mod network_defaults;
 pub mod quick_checks;
 
 use super::trial;

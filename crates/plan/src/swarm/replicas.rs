@@ -32,21 +32,21 @@ pub(crate) fn is_unfinished_job(observed: &Observation, service: &str) -> bool {
     })
 }
 
-/// Returns whether two specifications have the same mode. Swarm cannot change the mode of a
-/// service.
-pub fn same_mode(one: &models::ServiceSpec, other: &models::ServiceSpec) -> bool {
+/// Returns whether an update can change a service, or it has to be created again. Swarm cannot change
+/// `deploy.mode`, and not always `deploy.endpoint_mode`.
+pub fn can_update(now: &models::ServiceSpec, wanted: &models::ServiceSpec) -> bool {
     let kind = |spec: &models::ServiceSpec| {
         let mode = spec.mode.clone().unwrap_or_default();
         let global = mode.global.is_some();
         (global, mode.replicated_job.is_some(), mode.global_job.is_some())
     };
-    kind(one) == kind(other)
+    kind(now) == kind(wanted) && super::endpoint_mode::can_update(now, wanted)
 }
 
 /// Returns whether a change can be rolled back later. This is impossible for a job, which would run
 /// again, and for a change of the mode, which Swarm does not support.
 pub(crate) fn can_roll_back(now: &models::ServiceSpec, wanted: &models::ServiceSpec) -> bool {
-    !is_job(now) && same_mode(now, wanted)
+    !is_job(now) && can_update(now, wanted)
 }
 
 /// Returns whether enough replicas run or have completed, and none has to be replaced. `hosts`:

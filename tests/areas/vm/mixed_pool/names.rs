@@ -2,6 +2,7 @@
 
 use super::Pool;
 use crate::vm::machines::Machine;
+use crate::vm::page;
 
 /// How long IPVS remembers an idle connection in these tests, in seconds. Its default is 900.
 const IPVS_TIMEOUT: u32 = 15;
@@ -12,7 +13,8 @@ fn deploy(pool: &Pool, services: &[(&str, &str)]) {
         .iter()
         .map(|(name, attributes)| format!("  {name}: {{image: hoist-vm-web, {attributes}}}\n"))
         .collect();
-    pool.project.write("more.yaml", &format!("services:\n{}", lines.concat()));
+    pool.project
+        .write("more.yaml", &format!("services:\n{}", lines.concat()));
     let files = ["-f", "compose.yaml", "-f", "more.yaml"];
     pool.run(&[&files[..], &["up", "--remove-orphans", "--wait-timeout", "600"]].concat())
         .succeeds();
@@ -42,11 +44,18 @@ pub fn idle_connection_outlasts_ipvs(pool: &Pool) {
     deploy(pool, &[("plain", ""), ("balanced", virtual_ip), ("kept", &keepalive)]);
     let machine = &pool.machines.all[0];
     set_ipvs_timeout(machine, IPVS_TIMEOUT);
-    let outcome = in_replica(machine, &format!("perl /idle.pl {} plain balanced kept", IPVS_TIMEOUT * 2));
+    let outcome = in_replica(
+        machine,
+        &format!("perl /idle.pl {} plain balanced kept", IPVS_TIMEOUT * 2),
+    );
     set_ipvs_timeout(machine, 900);
     assert_eq!(
         outcome.lines().collect::<Vec<_>>(),
-        ["plain caller answers", "balanced balancer dead", "kept balancer answers"]
+        [
+            "plain caller answers",
+            "balanced balancer dead",
+            "kept balancer answers"
+        ]
     );
     assert_eq!(in_replica(machine, "cat /proc/sys/net/ipv4/tcp_keepalive_time"), "600");
     remove_added_services(pool);
@@ -65,18 +74,21 @@ pub fn service_listens_on_its_own_name(pool: &Pool) {
 
 /// An engine keeps wrong DNS records if it knows replicas of one service in both modes.
 pub fn names_resolve_after_a_change_of_mode(pool: &Pool) {
-    let services = |single: &str, pair: &str| {
-        let pair = format!("deploy: {{replicas: 2, {pair}}}");
-        deploy(pool, &[("single", single), ("pair", &pair)]);
-    };
-    services("deploy: {endpoint_mode: vip}", "");
-    services("environment: [VERSION=2]", "endpoint_mode: vip");
-    let format = "{{(index .Endpoint.VirtualIPs 0).Addr}}";
-    let virtual_ip = pool.machines.all[0].root(&format!("docker service inspect --format '{format}' mixed_pair"));
+    let pair = "deploy: {replicas: 2}";
+    deploy(pool, &[("single", "deploy: {endpoint_mode: vip}"), ("pair", pair)]);
+    let published = format!("{pair}, ports: ['8083:80']");
+    deploy(pool, &[("single", "environment: [VERSION=2]"), ("pair", &published)]);
+    let virtual_ips =
+        pool.machines.all[0].root("docker service inspect --format '{{.Endpoint.VirtualIPs}}' mixed_pair");
     for machine in &pool.machines.all {
         let addresses = |name: &str| in_replica(machine, &format!("getent hosts {name} | cut -d ' ' -f 1"));
         assert_eq!(addresses("single"), addresses("tasks.single"));
-        assert_eq!(addresses("pair"), virtual_ip.split('/').next().unwrap());
+        let of_pair = addresses("pair");
+        assert!(
+            virtual_ips.contains(&format!(" {of_pair}/")),
+            "{of_pair} is none of {virtual_ips}"
+        );
+        page(machine, 8083).unwrap();
     }
     remove_added_services(pool);
 }

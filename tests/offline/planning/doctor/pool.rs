@@ -176,3 +176,15 @@ pub fn lose_pings(examined: &mut Examination, is_lost: impl Fn([&Replica; 2], bo
         }
     });
 }
+
+/// Loses the TCP segments from and to the replicas of a host.
+pub fn lose_segments(examined: &mut Examination, host: &str) {
+    let replicas = examined.replicas.clone();
+    answer(examined, |probe, answer| {
+        if let ProbeKind::Segments { source, target, .. } = probe.kind
+            && [source, target].iter().any(|index| replicas[*index].host == host)
+        {
+            *answer = Answer::Failed("no answer".into());
+        }
+    });
+}

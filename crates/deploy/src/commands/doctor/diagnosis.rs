@@ -11,6 +11,7 @@ pub mod examination;
 mod hosts;
 mod ingress;
 mod leftovers;
+mod offload;
 mod overlay;
 mod paths;
 pub mod probes;
@@ -22,6 +23,7 @@ pub use confirmation::Confirmation;
 use examination::{Examination, Replica};
 use hoist_engine::labels;
 use hoist_engine::observation::ObservedService;
+use hoist_plan::data::Absence;
 use hoist_plan::problem::Problem;
 pub use hoist_plan::problem::Severity;
 use hoist_plan::shell::word;
@@ -187,6 +189,7 @@ pub fn diagnose(examined: &Examination) -> Vec<Finding> {
         }
     }
     findings.extend(of_networks);
+    findings.extend(offload::check(examined));
     findings.extend(ingress::check(examined));
     findings.extend(leftovers::check(examined));
     findings.extend(probes::not_run(examined));
@@ -218,8 +221,12 @@ pub fn diagnose(examined: &Examination) -> Vec<Finding> {
         let name = hoist_plan::swarm::service_spec::name(&examined.project, &lost.service);
         // That finding would advise `hoist up`, which refuses.
         findings.retain(|finding| finding.check != Check::Task || finding.subject != name);
-        let cause = format!("{lost}; without a backup, run `{}`", lost.start_empty_command());
-        let command = lost.restore_command();
+        let (cause, command) = if lost.absence == Absence::Hung {
+            (lost.to_string(), lost.engine_restart_command())
+        } else {
+            let cause = format!("{lost}; without a backup, run `{}`", lost.start_empty_command());
+            (cause, lost.restore_command())
+        };
         findings.push(Finding::new(Severity::Error, Check::Data, &name, cause, command));
     }
     sort(&mut findings);

@@ -104,7 +104,9 @@ pub(super) async fn examine(
         }
     }
     match Box::pin(observe(project, &survey)).await {
-        Ok(observed) => {
+        Ok(mut observed) => {
+            let logged_in = examined.hosts.iter().filter(|host| host.health.is_ok());
+            observed.running_machines = logged_in.map(|host| host.name.clone()).collect();
             examined.record_problems = hoist_plan::controller::of_records(&observed);
             examined.hazards = hoist_plan::hazard::problems(project, &observed);
             examined.lost_data = lost_data::lost(project, operator, &survey, observed);

@@ -57,7 +57,7 @@ pub(super) async fn run(examined: &mut Examination, mut probers: Vec<Result<Prob
     // Seconds to wait for an answer, and for the last datagrams.
     let (limit, travel) = if thorough { (3, 0.5) } else { (1, 0.05) };
     let not_run = |kind: &ProbeKind| match kind {
-        ProbeKind::Resolve { source, .. } | ProbeKind::Ping { source, .. } => {
+        ProbeKind::Resolve { source, .. } | ProbeKind::Ping { source, .. } | ProbeKind::Segments { source, .. } => {
             let replica = &examined.replicas[*source];
             let id: String = replica.container.chars().take(12).collect();
             format!("cannot enter the network namespace of {} ({id})", replica.name)
@@ -154,6 +154,14 @@ fn request(examined: &Examination, sender: usize, kind: &ProbeKind) -> Option<St
                 u8::from(*full).to_string(),
             ]
         }
+        ProbeKind::Segments {
+            source,
+            network,
+            target,
+        } => {
+            let address = examined.replicas[*target].addresses.get(network)?;
+            vec![namespace(source)?, "segments".to_owned(), address.to_string()]
+        }
         // The namespace of a load balancer is next to those of the containers.
         ProbeKind::Backends { network_id, .. } => {
             let own = (examined.replicas.iter()).filter(|replica| replica.host == examined.hosts[sender].name);
@@ -219,6 +227,7 @@ fn parse_health(lines: &[String]) -> HostHealth {
             // A certificate that cannot be read is as useless as an expired one.
             ("certificate", _, Some(("engine", text))) => health.engine_certificate = Some(expiry(text).unwrap_or(0)),
             ("certificate", _, Some(("node", text))) => health.node_certificate = Some(expiry(text).unwrap_or(0)),
+            ("interface", ..) => health.interface = Some(value.to_owned()),
             ("logs", ..) => health.keeps_all_logs = true,
             ("reboots", ..) => health.reboots_by_itself = true,
             ("no-perl", ..) => health.cannot_probe = Some(value.to_owned()),

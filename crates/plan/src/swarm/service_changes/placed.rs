@@ -7,16 +7,16 @@ use crate::operations::rebalance;
 use crate::plan_builder::{PlanBuilder, StepId, readiness};
 use crate::preflight::engine_versions;
 use crate::resources::{host_paths, images};
-use crate::swarm::release::{Release, log_limit, quick_checks};
+use crate::swarm::release::{Release, log_limit, network_defaults, quick_checks};
 use crate::swarm::replicas::{self, Replicas};
-use crate::swarm::{pin, runtime, stopped, update_order};
+use crate::swarm::{endpoint_mode, pin, runtime, stopped, update_order};
 use crate::swarm::{service_spec, spec_parts};
 use crate::{
     Action, Consequence, Difference, PlanError, Readiness, Reason, ServicePlan, comparison, data, ingress, placement,
     pre_start,
 };
 use hoist_compose::model::cinder;
-use hoist_compose::model::{DeployMode, Service};
+use hoist_compose::model::{DeployMode, Project, Service};
 use hoist_engine::observation::{Cluster, ObservedNode, ObservedService};
 use hoist_engine::{ImageName, labels, models};
 
@@ -125,6 +125,10 @@ impl<'a> PlacedService<'a> {
         }
         if let Some(running) = self.running {
             log_limit::keep(&mut spec, &running.spec);
+            network_defaults::keep(&mut spec, &running.spec);
+            if endpoint_mode::preferred(builder.project(), self.service, self.ipvs).is_some() {
+                endpoint_mode::set(&mut spec, endpoint_mode::of(&running.spec));
+            }
         }
         let previous = (self.running).filter(|running| replicas::can_roll_back(&running.spec, &spec));
         ServicePlan {
@@ -208,6 +212,9 @@ impl<'a> PlacedService<'a> {
             if self.running.is_none() || planned.force || comparison::replaces_replicas(&reason.differences) {
                 crate::swarm::service_spec::drop_image_check(builder.project(), self.service, &mut planned.spec);
                 planned.release.replaces = true;
+                if self.running.is_none() || !builder.intent().keeps_definitions() {
+                    self.add_network_defaults(builder.project(), &mut planned.spec);
+                }
                 planned.release.limits_log = self.service.logging.is_none() && log_limit::may_set(&planned.spec);
                 planned.release.quick_checks = quick_checks::are_wanted(self.service)
                     && engine_versions::know_start_interval(builder, self.service);
@@ -238,6 +245,13 @@ impl<'a> PlacedService<'a> {
         };
         let step = builder.push(action, before, reason);
         builder.set_steps_of(self.service, vec![step]);
+    }
+
+    fn add_network_defaults(&self, project: &Project, spec: &mut models::ServiceSpec) {
+        network_defaults::add(spec, project, self.service, self.count(), self.ipvs);
+        if let Some(mode) = endpoint_mode::preferred(project, self.service, self.ipvs) {
+            endpoint_mode::prefer(spec, mode, self.running.map(|running| &running.spec));
+        }
     }
 
     /// Adds the steps of the hooks that are due, and labels a version whose hooks have run.

@@ -10,6 +10,7 @@ use super::probes::{Answer, ProbeKind};
 use super::{Check, Finding, Severity, some_of};
 use hoist_engine::models::EndpointSpecModeEnum;
 use hoist_engine::observation::{ObservedNetwork, ObservedService};
+use hoist_plan::swarm::endpoint_mode;
 
 /// The wrong answers of one host, as text and as evidence.
 type Faults<'a> = BTreeMap<&'a str, BTreeSet<String>>;
@@ -166,7 +167,7 @@ fn possible_addresses(examined: &Examination, replica: &Replica, network: &str) 
 }
 
 fn has_virtual_ip(service: &ObservedService) -> bool {
-    service.spec.endpoint_spec.as_ref().and_then(|endpoint| endpoint.mode) != Some(EndpointSpecModeEnum::DNSRR)
+    endpoint_mode::of(&service.spec) == EndpointSpecModeEnum::VIP
 }
 
 /// Compares the backends of each host's virtual IPs with the replicas of their services.

@@ -77,6 +77,8 @@ pub struct HostHealth {
     pub engine_unit: String,
     /// The address that the engine has told its cluster.
     pub address: Option<IpAddr>,
+    /// The network interface over which the host reaches the others.
+    pub interface: Option<String>,
     /// Unix times at which the certificates of the Docker API and of the node expire.
     pub engine_certificate: Option<i64>,
     pub node_certificate: Option<i64>,
@@ -182,6 +184,12 @@ pub enum ProbeKind {
         network: String,
         target: usize,
         full: bool,
+    },
+    /// Sends TCP segments that are as large as the network allows.
+    Segments {
+        source: usize,
+        network: String,
+        target: usize,
     },
     /// Reads the table of the host's load balancer for a network.
     Backends { network: String, network_id: String },

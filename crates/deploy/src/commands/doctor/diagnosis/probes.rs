@@ -27,7 +27,7 @@ impl ProbeKind {
         match self {
             ProbeKind::Connect { .. } | ProbeKind::Datagrams { .. } => Check::Port,
             ProbeKind::Resolve { .. } => Check::Dns,
-            ProbeKind::Ping { .. } => Check::Overlay,
+            ProbeKind::Ping { .. } | ProbeKind::Segments { .. } => Check::Overlay,
             ProbeKind::Backends { .. } => Check::VirtualIp,
             ProbeKind::Published { .. } => Check::Ingress,
         }
@@ -96,6 +96,11 @@ fn on_network(examined: &Examination, network: &str, members: &[usize], most_pin
                     .map(|one| ping(*one, false)),
             );
             kinds.extend(remote.iter().take(most_pings).map(|one| ping(*one, true)));
+            kinds.extend(remote.iter().take(most_pings).map(|&target| ProbeKind::Segments {
+                source,
+                network: network(),
+                target,
+            }));
             kinds.extend(backends(examined, host, &network()));
         } else {
             kinds.push(resolve(source));
