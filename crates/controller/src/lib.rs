@@ -34,7 +34,7 @@ use std::time::Duration;
 use hoist_engine::alerts::{PREFIX, Receivers};
 use hoist_engine::audit::{AuditChain, AuditRecord};
 use hoist_engine::error::cause_chain;
-use hoist_engine::{Endpoint, Engine, Signer, acme, labels};
+use hoist_engine::{Endpoint, Engine, Signer, acme, backups, labels};
 
 /// The name of the controller's service, and of its program.
 const NAME: &str = "hoist-controller";
@@ -72,7 +72,12 @@ pub fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     };
     tracing::error!("{}", cause_chain(&*error));
-    ExitCode::FAILURE
+    let is_full = |error: &std::io::Error| error.kind() == std::io::ErrorKind::StorageFull;
+    if error.downcast_ref().is_some_and(is_full) {
+        ExitCode::from(backups::DISK_FULL as u8)
+    } else {
+        ExitCode::FAILURE
+    }
 }
 
 fn engine(name: &str) -> Result<Engine, Failure> {

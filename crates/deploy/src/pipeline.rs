@@ -13,6 +13,7 @@ pub mod file_hazards;
 mod former_backups;
 mod going_back;
 pub(crate) mod hosts;
+mod lost_hosts;
 mod monitored;
 mod not_fetched;
 pub(crate) mod planner;
@@ -107,9 +108,16 @@ impl<'a> Run<'a> {
                 {
                     self.so_far.attempt = Some(going_back::Attempt::of(&change.planned, &observed));
                 }
-                let verified = match Box::pin(self.change_services(&session, &observed, &mut change)).await {
-                    Ok(after) => Box::pin(self.verify(&session, &change.planned, after)).await,
-                    Err(error) => Err(error),
+                let deploys = self.description.intent.is_some();
+                let changing = Box::pin(async {
+                    let after = Box::pin(self.change_services(&session, &observed, &mut change)).await?;
+                    Box::pin(self.verify(&session, &change.planned, after)).await
+                });
+                // Other commands take hosts down on purpose.
+                let verified = if deploys {
+                    lost_hosts::named_during(&session, &observed, changing).await
+                } else {
+                    changing.await
                 };
                 Box::pin(file_access::note(&session, &change.planned)).await;
                 Box::pin(self.record(&session, &change, verified?)).await?;

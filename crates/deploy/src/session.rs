@@ -2,6 +2,7 @@
 
 mod addresses;
 pub(crate) mod certificates;
+mod hung_engines;
 pub(crate) mod inspection;
 pub(crate) mod promoted;
 mod pull_policies;
@@ -229,6 +230,7 @@ impl Session {
             self.observe_departed(&mut observed).await;
             bind_copies::observe(engines, &project.name, &self.contents, &mut observed).await?;
             crate::data::observe(project, &self.operator, engines, self.intent.as_ref(), &mut observed).await?;
+            Box::pin(self.observe_hung_engines(&mut observed)).await;
             if let Some(intent) = self.intent.as_ref().filter(|_| self.is_dry_run) {
                 self.foresee_builds(intent, &mut observed).await;
             }

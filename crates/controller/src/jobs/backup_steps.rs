@@ -55,7 +55,7 @@ pub(super) fn conclude(steps: &mut Vec<Step>, index: usize, backup: &BackupDefin
         if let Some(save) = steps[index + 1..].iter_mut().find(|later| later.copy == step.copy) {
             save.has_ended = true;
         }
-        return;
+        return name_full_disk(&mut steps[index]);
     }
     if let Some(moment) = step.moment {
         if step.exit_code == Some(backups::CHANGED) && moment.attempt < backups::ATTEMPTS {
@@ -128,10 +128,25 @@ fn after_failed_capture(
         };
         if missing.is_some() {
             explain(&mut steps[index], backup, state);
+        } else {
+            name_full_disk(&mut steps[index]);
         }
     }
     if !others.is_empty() {
         add_moment(steps, others, moment.attempt);
+    }
+}
+
+/// Replaces the error of a step that has filled the disk of its host, or could not start on a full one.
+fn name_full_disk(step: &mut Step) {
+    let cannot_start = step
+        .error
+        .as_ref()
+        .is_some_and(|error| error.contains("no space left on device"));
+    if let Some(copy) = &step.copy
+        && (cannot_start || step.exit_code == Some(backups::DISK_FULL))
+    {
+        step.error = Some(format!("the disk of host `{}` is full; free space there", copy.host));
     }
 }
 
@@ -141,6 +156,7 @@ fn is_missing(error: &str) -> bool {
 
 /// Replaces the error of a step that saves data with what it means for a backup.
 fn explain(step: &mut Step, backup: &BackupDefinition, state: &JobState) {
+    name_full_disk(step);
     let (Some(copy), Some(error)) = (&step.copy, &step.error) else {
         return;
     };

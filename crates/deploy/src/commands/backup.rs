@@ -26,12 +26,15 @@ use crate::operator::Operator;
 use crate::pipeline::planner::{Description, Planner, Planning};
 use crate::pipeline::{Command, Locking, Planned};
 use crate::pool;
+use crate::pool::PoolSurvey;
 pub use crate::pool::usable_hosts;
 use crate::session::Session;
 use crate::session::repository::list_on_spare_host;
 pub use crate::session::repository::snapshots::{Snapshot, SnapshotChoice, newest};
+use crate::session::repository::without_leader;
 use crate::state::contents::Contents;
 use hoist_compose::Project;
+use hoist_engine::Engine;
 use hoist_engine::jobs::BACKUP;
 use hoist_engine::observation::Observation;
 use hoist_plan::Plan;
@@ -88,8 +91,18 @@ impl Planner for Access {
 ///
 /// No host can open the repository. Before the first backup, a missing one is only a warning.
 pub async fn list(project: &Arc<Project>, operator: &Operator) -> Result<Vec<Snapshot>, DeployError> {
-    let session = reading_session(project, operator).await?;
-    match Box::pin(list_on_spare_host(&session)).await {
+    check_file(project)?;
+    let (survey, builder) = tokio::join!(pool::survey(project, operator), operator.builder());
+    let survey = survey?;
+    let listed = if survey.quorum.is_leaderless() {
+        Box::pin(without_leader::list(project, operator, &survey, builder)).await
+    } else {
+        Box::pin(list_on_spare_host(&reading_session_on(
+            project, operator, &survey, builder,
+        )?))
+        .await
+    };
+    match listed {
         Err(DeployError::Unattended(error @ UnattendedError::NoRepository { is_expected: false, .. })) => {
             operator.events.warn_with(error.to_string(), error.hint());
             Ok(Vec::new())
@@ -106,13 +119,17 @@ pub async fn list_in(command: Command<'_>, lock: &Lock) -> Result<Vec<Snapshot>,
 async fn reading_session(project: &Arc<Project>, operator: &Operator) -> Result<Session, DeployError> {
     check_file(project)?;
     let (survey, builder) = tokio::join!(pool::survey(project, operator), operator.builder());
-    Session::new(
-        project,
-        operator,
-        usable_hosts(project, &survey?)?,
-        builder,
-        Contents::read(project)?,
-    )
+    reading_session_on(project, operator, &survey?, builder)
+}
+
+fn reading_session_on(
+    project: &Arc<Project>,
+    operator: &Operator,
+    survey: &PoolSurvey,
+    builder: Option<Engine>,
+) -> Result<Session, DeployError> {
+    let pool = usable_hosts(project, survey)?;
+    Session::new(project, operator, pool, builder, Contents::read(project)?)
 }
 
 /// Says what the data of another environment brings along.

@@ -166,7 +166,10 @@ pub fn recover<'a>(
             contents: None,
             words: command.words,
         };
-        command.change(&planner).await?;
+        command.change(&planner).await.inspect_err(|_| {
+            let hint = "the cluster is recovered, and only its deployment has failed; continue with `hoist up`";
+            operator.events.add_to_error(hint.to_owned());
+        })?;
         Ok(true)
     })
 }

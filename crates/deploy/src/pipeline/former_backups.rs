@@ -31,6 +31,7 @@ pub(super) async fn check(
     }
     let all = match Box::pin(repository::list_on_spare_host(session)).await {
         Err(DeployError::Unattended(UnattendedError::NoRepository { is_expected: false, .. })) => return Ok(()),
+        Err(error @ DeployError::Engine(_)) => return Err(error),
         Err(error) => {
             let command = start_empty_command(&new);
             let hint = format!("the repository may have the data of new volumes; to start without it, run `{command}`");

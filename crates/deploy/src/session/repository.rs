@@ -3,6 +3,7 @@
 
 pub(crate) mod scratch;
 pub(crate) mod snapshots;
+pub(crate) mod without_leader;
 
 use serde_json::Value;
 

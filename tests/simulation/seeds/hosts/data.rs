@@ -3,6 +3,7 @@
 
 mod access;
 mod cases;
+mod causes;
 mod certificates;
 mod image_stores;
 mod markers;

@@ -1,4 +1,4 @@
-use hoist_engine::backups::{CHANGED, PAUSE_TOO_LONG};
+use hoist_engine::backups::{CHANGED, DISK_FULL, PAUSE_TOO_LONG};
 use hoist_engine::jobs::{BackupDefinition, DataCopy, Dump, JobState, Run, Step, exit_text};
 
 use super::{add_moment, conclude};
@@ -11,6 +11,7 @@ fn run(in_file: &[&str], failures: &[(&str, Result<i64, &str>)]) -> (String, Str
     let copy = |key: &str| DataCopy {
         key: key.to_owned(),
         name: format!("shop_{key}"),
+        host: "lab-3".to_owned(),
         dump: (key == "rows").then(Dump::default),
         ..DataCopy::default()
     };
@@ -83,5 +84,22 @@ fn deleted_volume_fails_only_while_the_file_has_it() {
         assert_eq!(names, "dump capture dump capture rows");
         assert_eq!(error.starts_with("volume `rows_wal`: it no longer exists"), fails);
         assert_eq!(error.is_empty(), !fails);
+    }
+}
+
+#[test]
+fn full_disk_is_named_with_its_host() {
+    let refusal = Err("write /var/lib/docker/containers/55767ee3/config.v2.json: no space left on device");
+    for failure in [
+        ("dump", Ok(DISK_FULL)),
+        ("dump", refusal),
+        ("capture", refusal),
+        ("rows", refusal),
+    ] {
+        let (_, error) = run(&[], &[failure]);
+        assert!(
+            error.contains("`rows`: the disk of host `lab-3` is full"),
+            "{failure:?}: {error}"
+        );
     }
 }

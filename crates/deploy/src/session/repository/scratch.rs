@@ -14,7 +14,7 @@ use crate::steps::{containers, execute, one_off};
 use hoist_compose::Service;
 use hoist_engine::containers::ExitCondition;
 use hoist_engine::jobs::BACKUP;
-use hoist_engine::{Engine, EngineError, labels, models};
+use hoist_engine::{Engine, EngineError, Observation, labels, models};
 use hoist_plan::backups::isolation;
 use hoist_plan::operations::up::only_one_off;
 use hoist_plan::{Intent, UpOptions, data, digest};
@@ -28,6 +28,8 @@ pub(crate) struct Scratch<'a> {
     pub engine: Engine,
     /// The value of [`labels::SCRATCH`].
     purpose: String,
+    /// What containers are planned for, if the session cannot observe it.
+    state: Option<Observation>,
 }
 
 /// The end of the output of a command.
@@ -122,6 +124,7 @@ impl<'a> Scratch<'a> {
             session,
             context,
             purpose,
+            state: None,
         })
     }
 
@@ -129,6 +132,13 @@ impl<'a> Scratch<'a> {
     pub(crate) fn without_lock(self) -> Self {
         Scratch {
             purpose: "list".to_owned(),
+            ..self
+        }
+    }
+
+    pub(super) fn with_state(self, state: Observation) -> Self {
+        Scratch {
+            state: Some(state),
             ..self
         }
     }
@@ -195,7 +205,10 @@ impl<'a> Scratch<'a> {
             one_off: Some(Box::new(one_off)),
             ..UpOptions::default()
         });
-        let observed = self.session.observe().await?;
+        let observed = match &self.state {
+            Some(state) => state.clone(),
+            None => self.session.observe().await?,
+        };
         let plan = only_one_off(&project, self.session.situation(&observed), &intent);
         let plan = plan.map_err(|error| LocatedError::all(&project, vec![error]))?;
         execute::execute(&plan, &self.context).await?;

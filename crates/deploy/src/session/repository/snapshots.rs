@@ -64,6 +64,11 @@ impl Snapshot {
         })
     }
 
+    /// For a list that cannot be compared with the cluster.
+    pub(super) fn forget_cluster(&mut self) {
+        self.cluster = None;
+    }
+
     /// Returns whether it is known to be of another pool, which may have the name of this one.
     pub fn is_foreign(&self) -> bool {
         self.cluster.is_some() && !self.is_own

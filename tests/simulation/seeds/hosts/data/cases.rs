@@ -19,7 +19,7 @@ use crate::seeds::files::HOSTS;
 use crate::seeds::hosts::scenarios::Start;
 use crate::seeds::{backups, observed};
 
-fn story(scenario: DataScenario, work: impl AsyncFnOnce(&mut Session)) {
+pub(super) fn story(scenario: DataScenario, work: impl AsyncFnOnce(&mut Session)) {
     story_from(scenario.start(), scenario, work);
 }
 
@@ -32,7 +32,7 @@ fn story_from(start: &Start, scenario: DataScenario, work: impl AsyncFnOnce(&mut
 }
 
 #[track_caller]
-fn fails(ending: Ending, words: &str) {
+pub(super) fn fails(ending: Ending, words: &str) {
     assert!(
         matches!(&ending, Ending::Failed(error) if error.contains(words)),
         "{ending:?}"
@@ -40,7 +40,7 @@ fn fails(ending: Ending, words: &str) {
 }
 
 #[track_caller]
-fn warns(session: &Session, words: &str) {
+pub(super) fn warns(session: &Session, words: &str) {
     assert!(session.warnings.concat().contains(words), "{:?}", session.warnings);
 }
 
