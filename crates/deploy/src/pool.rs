@@ -246,6 +246,12 @@ impl PoolSurvey {
         }
     }
 
+    /// Returns the hosts whose engines have not answered in time. They may only be slow.
+    pub(crate) fn silent_hosts(&self) -> impl Iterator<Item = &String> {
+        let answers = self.quorum.answers.iter();
+        answers.filter_map(|(host, answer)| matches!(answer, QuorumAnswer::Silent(_)).then_some(host))
+    }
+
     /// Returns the likely reason why the cluster has no leader.
     pub(crate) fn leader_loss(&self) -> LeaderLoss {
         let answers = || self.quorum.answers.values();

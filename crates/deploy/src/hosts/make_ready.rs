@@ -21,7 +21,6 @@ pub use crate::pipeline::hosts::{make_ready, make_ready_from};
 use hoist_compose::Project;
 use hoist_compose::model::{DockerApi, PoolAddress};
 use hoist_engine::observation::ObservedNode;
-use hoist_engine::quorum::QuorumAnswer;
 use hoist_hosts::groups::HostReplacement;
 use hoist_hosts::{Host, HostChanges};
 use hoist_plan::{Action, Plan, Step, Turn};
@@ -265,12 +264,8 @@ fn unchanged(
     }
     report_differences(survey, operator, options.replace);
     for host in &survey.difference.keep {
-        match survey.quorum.answers.get(&host.name) {
-            Some(QuorumAnswer::Silent(reason)) => {
-                let message = format!("the engine of host `{}` does not answer: {reason}", host.name);
-                operator.events.warn(message);
-            }
-            _ => operator.report_host(&host.name, HostProgress::UpToDate),
+        if !survey.silent_hosts().any(|silent| *silent == host.name) {
+            operator.report_host(&host.name, HostProgress::UpToDate);
         }
     }
     Ok(survey.as_it_is())

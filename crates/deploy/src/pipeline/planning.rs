@@ -33,7 +33,15 @@ impl<'a> Run<'a> {
     /// Returns the project as it is once its Cinder volumes have had these changes.
     pub(super) async fn observe(&mut self, session: &Session) -> Result<(Observation, VolumeChanges), DeployError> {
         let (events, engines) = (&session.operator.events, &session.pool.engines);
-        let observing = events.awaiting("each host to answer, or to count as down", self.observation(session));
+        let silent = session.survey.iter().flat_map(|survey| survey.silent_hosts());
+        let names: Vec<String> = silent.map(|host| format!("`{host}`")).collect();
+        let hosts = if names.is_empty() {
+            "each host".to_owned()
+        } else {
+            names.join(", ")
+        };
+        let subject = format!("{hosts} to answer, or to count as down");
+        let observing = events.awaiting(&subject, self.observation(session));
         let mut observed = events.phase("observe", observing).await?;
         self.so_far.repairs.clear();
         if let Some(foreseen) = &mut self.so_far.foreseen {

@@ -199,16 +199,18 @@ async fn new_definition(
     spec: &models::ServiceSpec,
     current: ObservedService,
 ) -> Result<Option<models::ServiceSpec>, StepError> {
-    if !replicas::can_update(&current.spec, spec) {
-        return Ok(None);
-    }
     let mut spec = spec.clone();
     if let Some(upgrade) = &planned.in_service {
+        upgrade.pace(spec.update_config.get_or_insert_default());
+    }
+    if !replicas::can_update(&current.spec, &spec) {
+        return Ok(None);
+    }
+    if planned.in_service.is_some() {
         let kept = previous_version::keep(manager, &current, planned).await?;
         spec.labels
             .get_or_insert_default()
             .insert(labels::UPGRADED.to_owned(), kept);
-        upgrade.pace(spec.update_config.get_or_insert_default());
     }
     // Incrementing `ForceUpdate` makes Swarm replace all replicas. An omitted value would reset it
     // to 0, which replaces them too.

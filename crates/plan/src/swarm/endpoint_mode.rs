@@ -1,7 +1,7 @@
 //! Decides whether the name of a Swarm service resolves to its replicas or to a virtual IP.
 //!
 //! A definition has a virtual IP wherever the hosts can provide one. If nothing requires it, the service
-//! has a [`preferred`] mode, which it gets with new replicas. `docs/internals/decisions/service-names.md`
+//! has a preferred mode, which it gets with new replicas. `docs/internals/decisions/service-names.md`
 //! has the reasons.
 
 use hoist_compose::model::{PortMode, Project, Service};

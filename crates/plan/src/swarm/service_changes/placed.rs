@@ -16,7 +16,7 @@ use crate::{
     pre_start,
 };
 use hoist_compose::model::cinder;
-use hoist_compose::model::{DeployMode, Project, Service};
+use hoist_compose::model::{DeployMode, Service};
 use hoist_engine::observation::{Cluster, ObservedNode, ObservedService};
 use hoist_engine::{ImageName, labels, models};
 
@@ -213,7 +213,7 @@ impl<'a> PlacedService<'a> {
                 crate::swarm::service_spec::drop_image_check(builder.project(), self.service, &mut planned.spec);
                 planned.release.replaces = true;
                 if self.running.is_none() || !builder.intent().keeps_definitions() {
-                    self.add_network_defaults(builder.project(), &mut planned.spec);
+                    self.add_network_defaults(builder, &mut planned.spec);
                 }
                 planned.release.limits_log = self.service.logging.is_none() && log_limit::may_set(&planned.spec);
                 planned.release.quick_checks = quick_checks::are_wanted(self.service)
@@ -247,9 +247,12 @@ impl<'a> PlacedService<'a> {
         builder.set_steps_of(self.service, vec![step]);
     }
 
-    fn add_network_defaults(&self, project: &Project, spec: &mut models::ServiceSpec) {
+    fn add_network_defaults(&self, builder: &PlanBuilder<'_>, spec: &mut models::ServiceSpec) {
+        let project = builder.project();
         network_defaults::add(spec, project, self.service, self.count(), self.ipvs);
-        if let Some(mode) = endpoint_mode::preferred(project, self.service, self.ipvs) {
+        // The options of an upgrade can let replicas overlap, and it must be able to go back.
+        let is_upgrade = self.running.is_some() && builder.intent().in_service().is_some();
+        if let Some(mode) = endpoint_mode::preferred(project, self.service, self.ipvs).filter(|_| !is_upgrade) {
             endpoint_mode::prefer(spec, mode, self.running.map(|running| &running.spec));
         }
     }

@@ -9,14 +9,13 @@ use super::DataScenario::ProjectFolder;
 use super::cases::{fails, story, warns};
 use super::session::Step;
 use crate::seeds::files::HOSTS;
-use crate::seeds::observed;
 
 #[test]
-fn host_without_an_engine_has_not_lost_its_data() {
+fn host_that_answers_ssh_has_not_lost_its_data() {
     story(ProjectFolder, async |session| {
         let host = session.host_of_db();
+        // The cluster has not noticed yet, so the command sees no reason to start the engine.
         session.machines.pool.with(|state| state.stop_engine(host));
-        observed::settle(&session.machines.pool).await;
         let ending = session.run(Step::Scale(1)).await;
         fails(ending, &format!("is on host `{host}`, which runs, but"));
     });
