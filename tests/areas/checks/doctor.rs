@@ -131,13 +131,12 @@ fn deployment_raises_no_alarm(project: &Project) {
     up.wait().succeeds();
 }
 
-/// Imitates a network card that spoils TCP inside VXLAN. The inner protocol is byte 39 of the datagram.
+/// Imitates a network card that spoils TCP inside VXLAN. The inner protocol is byte 59 of the packet.
 fn lost_tcp_is_named(project: &Project, host: &LocalHost) {
-    let chain = "add chain ip card out { type filter hook output priority 0; }";
-    let rule = "add rule ip card out udp dport 4789 @th,312,8 6 drop";
-    inside(&host.id, &format!("nft 'add table ip card; {chain}; {rule}'"));
+    let rule = "OUTPUT -p udp --dport 4789 -m u32 --u32 '56&0xff=6' -j DROP";
+    inside(&host.id, &format!("iptables -I {rule}"));
     let mut findings = examine(project, &[]);
-    inside(&host.id, "nft delete table ip card");
+    inside(&host.id, &format!("iptables -D {rule}"));
     // The routers lose their connections too.
     findings.retain(|finding| finding["check"] == "overlay");
     assert_eq!(findings.len(), 1, "{findings:#?}");

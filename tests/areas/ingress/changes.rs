@@ -261,7 +261,9 @@ fn ingress_loses_no_request_when_the_pool_changes() {
     certificate(&project);
     project.hoist(&["up", "--pull"]);
     requests.survived("a new certificate and the latest HAProxy");
-    let version = project.hoist(&["exec", "hoist-ingress", "haproxy", "-v"]);
+    let host = project.hosts().remove(0);
+    let routers = host.docker(&["ps", "-qf", "label=com.docker.swarm.service.name=hoist-ingress"]);
+    let version = host.docker(&["exec", routers.lines().next().unwrap(), "haproxy", "-v"]);
     assert!(version.starts_with("HAProxy version 3.2."), "{version}");
     assert_all_hosts_answer(&project, "https://shop.example.org/", "web", "200");
     route_conflict_names_both_services(&project, &hoist_other);

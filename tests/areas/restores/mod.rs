@@ -1,5 +1,7 @@
 //! Tests `backup restore --replace`, `backup cp`, and the question of `down --volumes`.
 
+mod without_leader;
+
 use hoist_test_support::{CommandResult, inside};
 
 use crate::shared::alerts::Lab;
