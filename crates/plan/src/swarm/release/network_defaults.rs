@@ -1,5 +1,5 @@
 //! Gives the replicas of a Swarm service what a container of Docker Compose has without settings: a name that
-//! it can listen on, and connections that outlast a quiet night.
+//! it can listen on, and connections that survive a long pause.
 //!
 //! These defaults are no part of the definition. A label of the replicas lists the attributes that have one.
 

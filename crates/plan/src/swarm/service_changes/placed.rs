@@ -252,7 +252,7 @@ impl<'a> PlacedService<'a> {
         network_defaults::add(spec, project, self.service, self.count(), self.ipvs);
         // The options of an upgrade can let replicas overlap, and it must be able to go back.
         let is_upgrade = self.running.is_some() && builder.intent().in_service().is_some();
-        if let Some(mode) = endpoint_mode::preferred(project, self.service, self.ipvs).filter(|_| !is_upgrade) {
+        if !is_upgrade && let Some(mode) = endpoint_mode::preferred(project, self.service, self.ipvs) {
             endpoint_mode::prefer(spec, mode, self.running.map(|running| &running.spec));
         }
     }
